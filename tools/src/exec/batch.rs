@@ -1,4 +1,5 @@
-//! Runs a list of variants in parallel, and delivers the reports in order.
+//! Makes a given list of runs in parallel, and delivers their reports in order. Searches such as shrinking use it to
+//! try several variants of a scenario at once.
 
 use std::ops::ControlFlow;
 use std::sync::{Arc, PoisonError};
@@ -42,7 +43,8 @@ impl Batch {
         Batch { workers, limits, jobs, stop: Stop::default(), observer, idle: IdleWorkers::default() }
     }
 
-    /// Lets Ctrl-C end the work early, unless the process is another program's.
+    /// Lets Ctrl-C end the work early. With [`Workers::Threads`] no signal handler is installed, because the process
+    /// then belongs to the caller of [`crate::run_from`].
     ///
     /// # Errors
     ///
@@ -51,7 +53,8 @@ impl Batch {
         Ok(if self.workers == Workers::Processes { Batch { stop: Stop::on_signals()?, ..self } } else { self })
     }
 
-    /// The same batch for work after the end of this one. It reacts only to the next signal.
+    /// A batch with the same settings and workers, for work that follows this one even after an interruption. It reacts
+    /// only to the next signal.
     pub(crate) fn renewed(&self) -> Batch {
         Batch { stop: self.stop.renewed(), observer: self.observer.clone(), idle: self.idle.clone(), ..*self }
     }
@@ -86,9 +89,12 @@ impl Batch {
         let stop = self.stop.renewed();
         let plan = Plan::of(runs.len() as u64);
         let mut consumer = ReportConsumer { take, broken: None };
-        let listed = || ListPipeline { lane: Lane::new(&runners, &stop), runs };
-        pool::in_order(self.jobs.min(runs.len()), listed, Schedule::new(&plan), &stop, &mut consumer);
-        consumer.broken.map_or(Ok(()), |why| Err(anyhow!(why)))
+        let new_pipeline = || ListPipeline { lane: Lane::new(&runners, &stop), runs };
+        pool::in_order(self.jobs.min(runs.len()), new_pipeline, Schedule::new(&plan), &stop, &mut consumer);
+        match consumer.broken {
+            Some(why) => Err(anyhow!(why)),
+            None => Ok(()),
+        }
     }
 
     /// Lets `work` use one runner for these tasks.
@@ -107,7 +113,8 @@ impl Batch {
     }
 }
 
-/// Maps job n to run n of the list.
+/// Adapts a list of arbitrary runs to the pool, whose schedule has only the seeds 0, 1, 2, ... of one scenario. Job n
+/// stands for run n of the list.
 struct ListPipeline<'a> {
     lane: Lane<'a>,
     runs: &'a [Run],
@@ -125,10 +132,13 @@ impl Pipeline<RunResult> for ListPipeline<'_> {
     }
     fn finish(&mut self) -> Option<Done<RunResult>> {
         let done = self.lane.finish()?;
-        Some(Done { job: Job { run: Run { scenario: 0, seed: done.job.index }, ..done.job }, ..done })
+        // The schedule must get back the job that it handed out.
+        let scheduled = Run { scenario: 0, seed: done.job.index };
+        Some(Done { job: Job { run: scheduled, ..done.job }, ..done })
     }
 }
 
+/// Passes reports to the callback of [`Batch::run`], and stops at the first run that cannot be made.
 struct ReportConsumer<F> {
     take: F,
     broken: Option<String>,

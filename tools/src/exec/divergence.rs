@@ -1,4 +1,4 @@
-//! The first event in which two traces differ, with its context, node and task.
+//! Finds the first event in which two traces differ, together with the events around it, its node and its task.
 
 use std::ops::Range;
 
@@ -7,13 +7,14 @@ use serde_json::json;
 use crate::exec::worker::line::{Subject, TraceLine};
 use crate::exec::worker::{Run, Runner};
 
-/// How far from the difference the context and the last poll are searched.
+/// The number of lines before and after the difference that are searched for context, and for the task that was polled
+/// last.
 const SEARCHED_LINES: usize = 1_000;
 
 /// Fetches lines of a trace. Fails if the worker has died.
 type Lines<'a> = Box<dyn FnMut(Range<usize>) -> Result<Vec<TraceLine>, String> + 'a>;
 
-/// A trace: a hash for each line, and the lines on request.
+/// A trace, as a hash of each line. The lines themselves may be in a worker, and are fetched only when they are needed.
 pub(crate) struct Trace<'a> {
     hashes: Vec<u64>,
     lines: Lines<'a>,
@@ -66,8 +67,8 @@ pub(crate) struct Context {
     pub before: usize,
     /// The number of lines after it.
     pub after: usize,
-    /// Whether these include polls, timers and system calls. They locate a nondeterministic step, but hide what the
-    /// system does differently.
+    /// Whether the lines include *steps*: polls, timers and system calls. Steps help to locate nondeterminism, but
+    /// their number can hide what the system does differently.
     pub has_steps: bool,
 }
 
@@ -112,10 +113,14 @@ impl Divergence {
         let one = (first.lines)(same..same + SEARCHED_LINES)?;
         let other = (second.lines)(same..same + SEARCHED_LINES)?;
         let place = one.first().into_iter().chain(other.first()).find_map(|event| place(&past, event));
-        // A step that differs is shown, unless the other trace has a more telling event in its place.
-        let is_told = one.first().into_iter().chain(other.first()).any(|line| context.shows(line));
+
+        // If the context hides steps and the differing events are steps in both traces, they are shown nevertheless.
+        let is_difference_shown = one.first().into_iter().chain(other.first()).any(|line| context.shows(line));
         let rest = |lines: &[TraceLine]| {
-            let shown = lines.iter().enumerate().filter(|(index, line)| context.shows(line) || *index == 0 && !is_told);
+            let shown = lines
+                .iter()
+                .enumerate()
+                .filter(|(index, line)| context.shows(line) || (*index == 0 && !is_difference_shown));
             let texts: Vec<String> = shown.take(1 + context.after).map(|(_, line)| line.text.clone()).collect();
             if lines.is_empty() { vec!["no more events".to_owned()] } else { texts }
         };
@@ -143,8 +148,9 @@ impl Divergence {
     }
 }
 
-/// The node of an event, and the task that it polled last: `server-1, in the task spawned at src/server.rs:12:5`. The
-/// tasks of a program are spawned by the simulator, and are not named.
+/// Describes the node of an event and the task that this node polled last:
+/// `server-1, in the task spawned at src/server.rs:12:5`. For a program only the node is named, because its tasks are
+/// all spawned by the simulator.
 fn place(past: &[TraceLine], event: &TraceLine) -> Option<String> {
     let node = event.node.as_ref()?;
     let mut of_node = past.iter().chain([event]).rev().filter(|line| line.node == event.node);

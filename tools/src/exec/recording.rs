@@ -1,4 +1,5 @@
-//! The full record of a run: the input of pages, stories and exports.
+//! Repeats a run and keeps its events with their causes. HTML pages, narratives and exports are made from such a
+//! recording.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -31,13 +32,13 @@ pub(crate) type Listener = Box<dyn FnMut(&Record) + Send>;
 /// The options of a recording.
 #[derive(Default)]
 pub(crate) struct RecordOptions {
-    /// Keeps only this many records, the last ones, and the main ones before them: a large run has millions.
+    /// Keeps only the last this many records, plus the most important earlier ones, because a large run has millions.
     pub last: Option<usize>,
     /// Receives every record, including the discarded ones.
     pub listener: Option<Listener>,
-    /// The bytes of messages, and the segments of TCP that only acknowledge, which would drown a story.
+    /// Also records the bytes of messages, and the TCP segments that only acknowledge data. A narrative needs neither.
     pub payloads: bool,
-    /// The run as a frozen scenario, in the report.
+    /// Adds the run to the report as a frozen scenario.
     pub frozen: bool,
 }
 
@@ -77,7 +78,9 @@ impl Recording {
         self.report.failure.as_ref().or(self.report.declared.as_ref())
     }
 
-    /// The index of the failure's event: the violation, or the end of the blamed operation.
+    /// The index of the record at which the run failed. In order of preference, that is the violation itself, a panic
+    /// or another failure at the same moment, the end of an operation at that moment, or the last visible record up to
+    /// that moment.
     pub(crate) fn failed_at(&self) -> Option<usize> {
         let failure = self.failure()?;
         let last = |is_it: &dyn Fn(&Record) -> bool| self.records.iter().rposition(is_it);
@@ -101,7 +104,7 @@ impl Recording {
         self.nodes.iter().position(|node| node == name)
     }
 
-    /// The causal cone of `event`, including the event itself: one flag per record.
+    /// Returns one flag for each record, which is set for `event` and for all its direct and indirect causes.
     pub(crate) fn causes_of(&self, event: usize) -> Vec<bool> {
         let mut inside = vec![false; self.records.len()];
         inside[event] = true;

@@ -1,7 +1,7 @@
 //! The records of a long run that a recording keeps.
 //!
-//! The fault that explains a failure may be millions of records before it. So besides the last records, the few that
-//! stories are made of are kept from the earlier ones.
+//! The fault that explains a failure may be millions of records before it. So besides the last records, the window
+//! keeps a limited number of earlier ones, of the kinds that a narrative uses.
 
 use std::collections::VecDeque;
 
@@ -10,9 +10,10 @@ use seedbed::trace::{Kind, Payload, Record};
 /// Records with their indexes in the run.
 type Numbered = VecDeque<(u64, Record)>;
 
-/// The last records of a run, and the main ones before them.
+/// The last records of a run, and the most important ones before them.
 pub(super) struct Window {
     size: usize,
+    /// The number of records that were pushed, including the discarded ones.
     count: u64,
     last: Numbered,
     /// Earlier phases, faults, boots and crashes. They have a limit of their own, so that no chatty node displaces
@@ -58,9 +59,11 @@ impl Window {
         // A cause is an index into the records, so it shifts when some are dropped.
         if dropped > 0 {
             for record in &mut records {
-                record
-                    .causes
-                    .retain_mut(|cause| indexes.binary_search(cause).map(|place| *cause = place as u64).is_ok());
+                record.causes.retain_mut(|cause| {
+                    let Ok(new_index) = indexes.binary_search(cause) else { return false };
+                    *cause = new_index as u64;
+                    true
+                });
             }
         }
         (records, dropped)

@@ -1,4 +1,4 @@
-//! The runner of one pool thread.
+//! A *lane* is the runner of one pool thread, together with the jobs that the thread has in flight.
 
 use super::schedule::Job;
 use super::{Done, Pipeline};
@@ -21,7 +21,7 @@ impl<'a> Lane<'a> {
         Lane::on(Side::First, runners, stop)
     }
 
-    /// The same for one side of a comparison.
+    /// Like [`Lane::new`], for one side of a comparison.
     pub(crate) fn on(side: Side, runners: &'a Runners<'a>, stop: &'a Stop) -> Lane<'a> {
         match runners.remote_on(side, stop) {
             Some(remote) => Lane::Pipelined(Box::new(remote), Vec::new()),

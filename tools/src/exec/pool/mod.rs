@@ -23,15 +23,16 @@ use std::time::Duration;
 use crate::base::stop::Stop;
 use schedule::{Job, Schedule};
 
-/// How far the fastest thread may be ahead of the slowest: several seconds of short runs, while one hangs.
+/// The number of jobs by which the fastest thread may be ahead of the slowest. It lets the other threads go on with
+/// short runs for several seconds while one run hangs.
 const WINDOW: u64 = 8192;
 
-/// How often `tick` is called while there is nothing to hand over.
+/// The interval at which [`Consumer::tick`] is called while no result arrives.
 const TICK: Duration = Duration::from_millis(200);
 
 /// A job that is done.
 pub(crate) struct Done<R> {
-    /// Which.
+    /// The job.
     pub job: Job,
     /// The result of the job.
     pub result: R,
@@ -47,13 +48,13 @@ pub(crate) trait Pipeline<R> {
     fn has_capacity(&self) -> bool;
     /// Takes a job.
     fn begin(&mut self, job: Job);
-    /// Waits until the oldest job is done. None if there is none, or if jobs under way are to be dropped.
+    /// Waits until the oldest job is done. Returns `None` if no job is in flight, or if the sweep has been stopped.
     fn finish(&mut self) -> Option<Done<R>>;
 }
 
 /// Receives the results on the calling thread.
 pub(crate) trait Consumer<R> {
-    /// Takes the next result; break to want no more.
+    /// Takes the next result. Returning `Break` stops the pool.
     fn take(&mut self, done: Done<R>) -> ControlFlow<()>;
     /// Called several times a second, with the job whose result is the next to be taken, if it has begun.
     fn tick(&mut self, waited_for: Option<Job>);
@@ -93,7 +94,7 @@ pub(crate) fn in_order<R: Send, W: Pipeline<R>>(
         let mut early = BTreeMap::new();
         let mut next = 0;
         loop {
-            let is_last = match results.recv_timeout(TICK) {
+            let have_threads_ended = match results.recv_timeout(TICK) {
                 Ok(done) => {
                     early.insert(done.job.index, done);
                     false
@@ -101,7 +102,8 @@ pub(crate) fn in_order<R: Send, W: Pipeline<R>>(
                 Err(RecvTimeoutError::Timeout) => false,
                 Err(RecvTimeoutError::Disconnected) => true,
             };
-            while let Some(done) = early.first_entry().filter(|first| is_last || *first.key() == next) {
+            // Once all threads have ended, a missing result will never arrive, so those after it are handed over too.
+            while let Some(done) = early.first_entry().filter(|first| have_threads_ended || *first.key() == next) {
                 next = *done.key() + 1;
                 let scenario = done.get().job.run.scenario;
                 let flow = consumer.take(done.remove());
@@ -114,7 +116,7 @@ pub(crate) fn in_order<R: Send, W: Pipeline<R>>(
                     return;
                 }
             }
-            if is_last {
+            if have_threads_ended {
                 return;
             }
             consumer.tick(gate.job(next));
@@ -125,29 +127,30 @@ pub(crate) fn in_order<R: Send, W: Pipeline<R>>(
 /// The state that the threads share.
 struct Gate<'a> {
     state: Mutex<State<'a>>,
-    moved: Condvar,
+    result_taken: Condvar,
     stop: &'a Stop,
 }
 
 struct State<'a> {
     schedule: Schedule<'a>,
-    /// Handed out, and not yet taken by the consumer.
+    /// The jobs that have been handed out, and whose results the consumer has not taken yet.
     out: BTreeMap<u64, Job>,
-    /// The first that was not taken.
+    /// The index of the first job whose result has not been taken.
     next: u64,
 }
 
 impl<'a> Gate<'a> {
     fn new(schedule: Schedule<'a>, stop: &'a Stop) -> Gate<'a> {
         let state = Mutex::new(State { schedule, out: BTreeMap::new(), next: 0 });
-        Gate { state, moved: Condvar::new(), stop }
+        Gate { state, result_taken: Condvar::new(), stop }
     }
 
     fn lock(&self) -> MutexGuard<'_, State<'a>> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Gives the runner as many jobs as it takes, and waits for its next result. None at the end.
+    /// Gives the runner as many jobs as it accepts, and waits for its next result. Returns `None` when the work is
+    /// over.
     fn work<R>(&self, runner: &mut impl Pipeline<R>) -> Option<Done<R>> {
         while runner.has_capacity() {
             let Some(job) = self.next_job(runner) else { break };
@@ -170,7 +173,7 @@ impl<'a> Gate<'a> {
                 return None;
             }
             // An interruption does not wake this thread, so the wait needs a timeout.
-            state = self.moved.wait_timeout(state, TICK).unwrap_or_else(PoisonError::into_inner).0;
+            state = self.result_taken.wait_timeout(state, TICK).unwrap_or_else(PoisonError::into_inner).0;
         }
         if is_over() {
             return None;
@@ -180,12 +183,12 @@ impl<'a> Gate<'a> {
         Some(job)
     }
 
-    /// The result before `next` has been taken.
+    /// Records that the consumer has taken the result of job `next - 1`, and wakes the threads that were too far ahead.
     fn taken(&self, next: u64) {
         let mut state = self.lock();
         state.out.remove(&(next - 1));
         state.next = next;
-        self.moved.notify_all();
+        self.result_taken.notify_all();
     }
 
     fn job(&self, index: u64) -> Option<Job> {

@@ -1,4 +1,4 @@
-//! The extent of a sweep or a shard: its runs, and its time.
+//! The plan of a sweep or a shard: which seeds of each scenario it runs, and how much time it may take.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +13,7 @@ pub(crate) struct Plan {
     step: u64,
     budget: Option<Duration>,
     began: Instant,
-    /// The time that passed before `began`.
+    /// The part of the budget that was spent before `began`, if the sweep has been resumed.
     spent: Duration,
 }
 
@@ -28,23 +28,24 @@ struct Slice {
 }
 
 impl Plan {
-    /// The part of a shard, beginning now. `seeds` has the first seed and the number of seeds of each scenario.
+    /// The plan of one shard, whose time begins now. `seeds` has the first seed and the number of seeds of each
+    /// scenario.
     pub(crate) fn new(
         seeds: impl IntoIterator<Item = (u64, u64)>,
         shard: Shard,
         budget: Option<Duration>,
         spent: Duration,
     ) -> Plan {
-        let mut number = 0;
+        let mut earlier_runs = 0;
         let slices = seeds.into_iter().map(|(first_seed, count)| {
-            let skipped = shard.distance(number);
-            number += u128::from(count);
+            let skipped = shard.distance(earlier_runs);
+            earlier_runs += u128::from(count);
             Slice { first_seed, skipped, runs: count.saturating_sub(skipped).div_ceil(shard.of) }
         });
         Plan { slices: slices.collect(), step: shard.of, budget, began: Instant::now(), spent }
     }
 
-    /// So many runs of one scenario, from seed 0, without a limit of time.
+    /// A plan with `runs` runs of one scenario, starting at seed 0, and without a time budget.
     pub(crate) fn of(runs: u64) -> Plan {
         Plan::new([(0, runs)], Shard::WHOLE, None, Duration::ZERO)
     }
@@ -75,7 +76,7 @@ impl Plan {
         Some(Run { scenario, seed: self.slices[scenario].first_seed + self.position(scenario, n)? })
     }
 
-    /// Whether no further run is to begin.
+    /// Whether the time budget has been used up.
     pub(super) fn is_late(&self) -> bool {
         self.budget.is_some_and(|budget| self.elapsed() >= budget)
     }

@@ -12,8 +12,8 @@ use super::schedule::Job;
 use super::{Done, Pipeline, verify};
 use crate::exec::worker::{Run, RunResult, Runner, death};
 
-/// One of so many consecutive seeds is repeated, which costs 2 % of the time. The number is prime because a shard has
-/// every N-th seed, and would get the whole sample of a scenario if N were a multiple of it.
+/// One in this many consecutive seeds is repeated, which costs 2 % of the time. The number is prime because a shard has
+/// every N-th seed, and would get the whole sample of a scenario if N were a multiple of the period.
 const PERIOD: u64 = 53;
 
 /// The runs of a sweep that are repeated.
@@ -25,16 +25,19 @@ pub(crate) struct Sample {
 }
 
 impl Sample {
-    /// The sample of the sweep whose shards together follow the plan `whole`. Each scenario has a text that identifies
-    /// it. The seeds differ between scenarios, so that a sweep of few seeds also repeats its share.
+    /// Chooses the sample for a sweep whose shards together follow the plan `whole`. `scenarios` has an identifying
+    /// string for each scenario. Its hash selects the sampled seeds, so that a sweep of many scenarios with few seeds
+    /// each also repeats its share of the runs.
     pub(crate) fn new<'a>(scenarios: impl Iterator<Item = &'a str>, whole: &Plan) -> Sample {
         let remainders = scenarios.map(|identity| XxHash3_64::oneshot(identity.as_bytes()) % PERIOD).collect();
-        // The last seed also shows state that earlier runs have left behind, but a time budget may end before it.
+        // Prefer the last seed, which also exposes state that earlier runs have left behind. With a time budget that
+        // seed may never be reached, so the first one is used.
         let nth = if whole.budget().is_some() { 0 } else { whole.runs_of(0).saturating_sub(1) };
         Sample { remainders, certain: whole.run(0, nth) }
     }
 
-    /// Whether a run is repeated. After the end of a time budget only the certain one is.
+    /// Whether a run is repeated. If `is_late`, the time budget has been used up, and only the `certain` run is
+    /// repeated.
     fn contains(&self, run: Run, is_late: bool) -> bool {
         Some(run) == self.certain || !is_late && run.seed % PERIOD == self.remainders[run.scenario]
     }
@@ -59,8 +62,11 @@ impl<'a> SamplingLane<'a> {
     /// Repeats a run and compares the results. `None` if the sweep was stopped.
     fn repeat(&mut self, done: Done<RunResult>) -> Option<Done<RunResult>> {
         // A run that has ended its process or reached a limit has no digest, and may take the whole of `--timeout`.
-        if !matches!(&done.result, RunResult::Ended(report) if !death::is_death(report) && !death::is_cut_short(report))
-        {
+        let is_comparable = match &done.result {
+            RunResult::Ended(report) => !death::is_death(report) && !death::is_cut_short(report),
+            _ => false,
+        };
+        if !is_comparable {
             return Some(done);
         }
         let (again, took) = self.second.run(done.job.run)?;
@@ -83,7 +89,9 @@ impl Pipeline<RunResult> for SamplingLane<'_> {
     }
 
     fn begin(&mut self, job: Job) {
-        self.sampled = self.sample.contains(job.run, false).then_some(job);
+        // The time budget is checked when the run has ended.
+        let is_late = false;
+        self.sampled = self.sample.contains(job.run, is_late).then_some(job);
         self.lane.begin(job);
     }
 

@@ -1,8 +1,8 @@
-//! The order of runs: the scenarios in turn, or with limited time the scenario with the least time so far.
+//! Decides the order in which the runs of a plan begin.
 //!
-//! In turn, the n-th run depends only on its number. With limited time the results depend on the host anyhow. Each
-//! scenario then gets the same share of time, not of runs, so that a scenario with long runs does not starve the
-//! others.
+//! Without a time budget the scenarios take turns, so the n-th run is the same on every host. With a budget the results
+//! depend on the host anyway, and the next run goes to the scenario that has used the least time. Each scenario thus
+//! gets the same share of the time rather than of the runs, and one with long runs does not starve the others.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,7 +23,8 @@ pub(crate) struct Job {
 pub(crate) struct Schedule<'a> {
     plan: &'a Plan,
     begun: u64,
-    /// Without a budget, the next run of each scenario: the position of its seed, and the scenario.
+    /// The queue of a sweep without a budget. For each scenario it has the position of the next seed, and the
+    /// scenario's index.
     turns: BTreeSet<(u64, usize)>,
     shares: Vec<Share>,
 }
@@ -42,7 +43,7 @@ impl Share {
     fn charged(&self) -> Duration {
         let in_flight = u32::try_from(self.begun - self.ended).unwrap_or(u32::MAX);
         match u32::try_from(self.ended).unwrap_or(u32::MAX) {
-            // There is no estimate until the first run ends.
+            // There is no estimate until the first run ends, so all other scenarios go first.
             0 if in_flight > 0 => Duration::MAX,
             0 => Duration::ZERO,
             ended => self.used.saturating_add(self.used / ended * in_flight),
@@ -51,12 +52,13 @@ impl Share {
 }
 
 impl<'a> Schedule<'a> {
-    /// Nothing has begun yet.
+    /// A schedule for all runs of a plan.
     pub(crate) fn new(plan: &'a Plan) -> Schedule<'a> {
         Schedule::resumed(plan, std::iter::repeat_n((0, Duration::ZERO), plan.scenarios()))
     }
 
-    /// Each scenario has had so many of its runs, which took so long.
+    /// A schedule for the rest of a plan. `made` has, for each scenario, the number of finished runs and their total
+    /// time.
     pub(crate) fn resumed(plan: &'a Plan, made: impl Iterator<Item = (u64, Duration)>) -> Schedule<'a> {
         let share = |(runs, used)| Share { begun: runs, ended: runs, used, is_abandoned: false };
         let shares: Vec<Share> = made.map(share).collect();
@@ -64,7 +66,8 @@ impl<'a> Schedule<'a> {
         Schedule { plan, begun: 0, turns: shares.iter().enumerate().filter_map(turn).collect(), shares }
     }
 
-    /// The next run, if there is one to begin now. Every scenario has its first seed, however late it is.
+    /// The next run, if there is one to begin now. Every scenario gets its first run, even after the time budget is
+    /// used up.
     pub(crate) fn next(&mut self) -> Option<Job> {
         let scenario = if self.plan.budget().is_some() { self.least_served()? } else { self.round_robin()? };
         let run = self.plan.run(scenario, self.shares[scenario].begun)?;
@@ -75,11 +78,17 @@ impl<'a> Schedule<'a> {
 
     /// The scenario whose next seed is the earliest. The first scenario wins a tie.
     fn round_robin(&mut self) -> Option<usize> {
-        let mut turns = std::iter::from_fn(|| self.turns.pop_first());
-        let (_, scenario) = turns.find(|(_, scenario)| !self.shares[*scenario].is_abandoned)?;
-        let next = self.plan.position(scenario, self.shares[scenario].begun + 1);
-        self.turns.extend(next.map(|position| (position, scenario)));
-        Some(scenario)
+        loop {
+            let (_, scenario) = self.turns.pop_first()?;
+            let share = &self.shares[scenario];
+            if share.is_abandoned {
+                continue;
+            }
+            if let Some(position) = self.plan.position(scenario, share.begun + 1) {
+                self.turns.insert((position, scenario));
+            }
+            return Some(scenario);
+        }
     }
 
     /// Begins no further run of a scenario.

@@ -8,7 +8,7 @@ use std::str::FromStr;
 
 use serde::Serialize;
 
-/// The most shards of a sweep. An Indexed Job of Kubernetes has no more pods.
+/// The maximum number of shards of a sweep, which is the limit on the pods of an Indexed Job in Kubernetes.
 pub(crate) const MAX_SHARDS: u64 = 100_000;
 
 /// One of several parts of a sweep.
@@ -24,7 +24,8 @@ impl Shard {
     /// All runs of a sweep.
     pub(crate) const WHOLE: Shard = Shard { index: 1, of: 1 };
 
-    /// How many runs of other shards come between the run with this number and the next one of this shard.
+    /// The number of runs from run `number` of the whole sweep to the next run of this shard. It is 0 if that run
+    /// itself belongs to this shard.
     pub(super) fn distance(self, number: u128) -> u64 {
         let of = u128::from(self.of);
         ((u128::from(self.index - 1) + of - number % of) % of) as u64

@@ -17,12 +17,13 @@ use crate::exec::worker::{Run, RunResult, Runner, death};
 /// The lines of context before the first difference of two traces.
 const CONTEXT_LINES: usize = 3;
 
-/// The cause of a difference that the simulator cannot prevent.
-const UNTRAPPED: &str = "a program may use the instructions `rdrand` or `rdseed` in code that it generates or that has \
-                         no unwind table, where they cannot be trapped";
+/// The hint for a difference in a run with programs. It names a cause that the simulator cannot prevent.
+const RDRAND_HINT: &str = "a program may use the instructions `rdrand` or `rdseed` in code that it generates or that \
+                           has no unwind table, where they cannot be trapped";
 
-/// The cause of a difference that only a sweep with `--coverage` has.
-const MEASURED: &str = "a program that reads its own machine code sees the breakpoints of --coverage; sweep without it";
+/// The hint for a difference in a sweep with `--coverage`.
+const COVERAGE_HINT: &str =
+    "a program that reads its own machine code sees the breakpoints of --coverage; sweep without it";
 
 /// The number of runs in a batch, which the second process makes in reverse.
 const BATCH: usize = 8;
@@ -38,26 +39,29 @@ pub(crate) struct Pair<'a> {
 }
 
 impl<'a> Pair<'a> {
-    /// Nothing is made yet.
+    /// A pair without jobs.
     pub(crate) fn new(first: Box<dyn Runner + 'a>, second: Box<dyn Runner + 'a>) -> Pair<'a> {
         Pair { first, second, jobs: Vec::new(), done: VecDeque::new(), ahead: 0 }
     }
 
+    /// Makes a batch of runs on both sides, and compares the results. Returns `None` if the sweep was stopped.
     fn run_all(&mut self, jobs: &[Job]) -> Option<Vec<Done<RunResult>>> {
-        let mut ones = Vec::new();
+        let mut first_results = Vec::new();
         for job in jobs {
-            ones.push(self.first.run(job.run)?);
+            first_results.push(self.first.run(job.run)?);
         }
-        // In no place may the second have made as many runs before as the first: the difference is always odd.
+        // State that leaks between runs shows only if the two sides have made different numbers of earlier runs. For
+        // job i of n, the difference is `ahead + n - 1 - 2i`. An extra run on the second side keeps it odd, and thus
+        // never zero.
         if jobs.len() % 2 == (self.ahead + 1) % 2 {
             self.second.run(jobs.first()?.run)?;
             self.ahead += 1;
         }
-        let mut others = Vec::new();
+        let mut second_results = Vec::new();
         for job in jobs.iter().rev() {
-            others.push(self.second.run(job.run)?);
+            second_results.push(self.second.run(job.run)?);
         }
-        let pairs = jobs.iter().zip(ones).zip(others.into_iter().rev());
+        let pairs = jobs.iter().zip(first_results).zip(second_results.into_iter().rev());
         let compared = pairs.map(|((job, (one, took_one)), (other, took_other))| Done {
             job: *job,
             result: compare(&mut *self.first, &mut *self.second, job.run, one, other),
@@ -90,7 +94,8 @@ impl Pipeline<RunResult> for Pair<'_> {
     }
 }
 
-/// The result of a run that both runners have made. They must be idle, because they repeat a run that differs.
+/// Compares the results `one` and `other` that two runners have for the same run, and combines them. Both runners must
+/// be idle, because they repeat the run if the results differ.
 pub(super) fn compare(
     first: &mut dyn Runner,
     second: &mut dyn Runner,
@@ -98,7 +103,8 @@ pub(super) fn compare(
     mut one: RunResult,
     other: RunResult,
 ) -> RunResult {
-    // Only the first runner may measure code, and what it has reached includes its earlier runs.
+    // Two fields of the report legitimately differ, and are set aside during the comparison. Only the first runner
+    // measures code coverage, which includes its earlier runs, and the CPU time of the setup is not deterministic.
     let reached_code = one.report_mut().map(|report| std::mem::take(&mut report.reached_code)).unwrap_or_default();
     let setup_cpu = one.report_mut().map(|report| std::mem::take(&mut report.setup_cpu)).unwrap_or_default();
     let is_measured = !reached_code.executables.is_empty();
@@ -111,21 +117,23 @@ pub(super) fn compare(
         }
         (RunResult::Ended(one), RunResult::Ended(other)) => {
             let how = how(first, second, run, &one, &other);
-            RunResult::Differs { how: if is_measured { format!("{how}\n{MEASURED}") } else { how }, first: one }
+            RunResult::Differs { how: if is_measured { format!("{how}\n{COVERAGE_HINT}") } else { how }, first: one }
         }
         (RunResult::Ended(_), ran) | (ran, _) => ran,
     };
     if let Some(report) = result.report_mut() {
-        (report.reached_code, report.setup_cpu) = (reached_code, setup_cpu);
+        report.reached_code = reached_code;
+        report.setup_cpu = setup_cpu;
     }
     result
 }
 
-/// The report of a run that a limit has ended on at least one side. A failure that the other side has found stands. A
-/// pass does not, since it is not verified.
+/// Chooses the report of a run that a limit has ended on at least one side. If the other side has found a failure, that
+/// failure is reported. If it has passed, the verdict is unknown, because the pass could not be verified.
 fn without_comparison(one: Box<Report>, other: Box<Report>) -> Box<Report> {
     let (mut cut, other) = if death::is_cut_short(&one) { (one, other) } else { (other, one) };
-    if other.outcome == Outcome::Unknown || other.outcome == Outcome::Fail && !death::is_cut_short(&other) {
+    let has_found_bug = other.outcome == Outcome::Fail && !death::is_cut_short(&other);
+    if other.outcome == Outcome::Unknown || has_found_bug {
         return other;
     }
     if cut.outcome == Outcome::Fail {
@@ -144,10 +152,11 @@ pub(crate) fn how(first: &mut dyn Runner, second: &mut dyn Runner, run: Run, one
     }
     let event = first_event(first, second, run).unwrap_or_else(|why| why);
     let has_programs = !one.host_files.is_empty();
-    if has_programs { format!("{how}\n{event}\n{UNTRAPPED}") } else { format!("{how}\n{event}") }
+    if has_programs { format!("{how}\n{event}\n{RDRAND_HINT}") } else { format!("{how}\n{event}") }
 }
 
-/// The report of a crashed worker has no digest, so such reports are compared by signature.
+/// Whether two reports of a run agree. The report of a worker that died has no digest, so two such reports are compared
+/// by signature.
 pub(crate) fn is_same(one: &Report, other: &Report) -> bool {
     one == other || death::is_death(one) && death::is_death(other) && signature(one) == signature(other)
 }
@@ -156,7 +165,7 @@ fn signature(report: &Report) -> &str {
     report.violations().next().map_or("it passed", |failure| &failure.signature)
 }
 
-/// The differences between two reports of the same seed, the most informative first.
+/// Describes the most informative difference between two reports of the same seed.
 fn difference(one: &Report, other: &Report) -> String {
     if death::is_death(one) || death::is_death(other) {
         return format!("the outcome differs: {}, then {}", signature(one), signature(other));
@@ -180,7 +189,8 @@ pub(crate) fn first_event(first: &mut dyn Runner, second: &mut dyn Runner, run: 
     let mut one = Trace::record(first, run).map_err(cannot)?;
     let mut other = Trace::record(second, run).map_err(cannot)?;
     if one.is_same(&other) {
-        // Both have made as many runs by now. After one more it may matter again.
+        // The difference may depend on the number of earlier runs, which may now be equal on both sides. Try again
+        // after an extra run on the second side.
         drop(other);
         second.run(run).ok_or("the sweep has ended")?;
         other = Trace::record(second, run).map_err(cannot)?;

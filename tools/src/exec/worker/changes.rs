@@ -1,6 +1,6 @@
-//! Notices that a file of the host changes while a command makes runs with it: an executable, a library,
+//! Detects that a host file has changed while a command makes runs with it: an executable, a library,
 //! `/etc/ld.so.cache` or a mounted file. The runs before and after the change test different things, and a run during
-//! the change may crash, so none of that says anything about the program.
+//! the change may crash. Their results would be misleading, so the command stops instead.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,12 +14,14 @@ use seedbed::{Outcome, Report};
 use super::death;
 use crate::catalog::executables::{DIRECTORY, hash_of};
 
-/// What changes whenever the contents of a file do.
+/// The fields of stat(2) that reveal a change of a file without reading it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Version {
     inode: u64,
     len: u64,
+    /// The mtime, in seconds and nanoseconds.
     modified: (i64, i64),
+    /// The ctime, in seconds and nanoseconds.
     changed: (i64, i64),
 }
 
@@ -35,7 +37,7 @@ impl Version {
 
 struct Seen {
     version: Option<Version>,
-    /// The contents that runs have read, if one has reported them.
+    /// The hash of the contents, once a run has reported it.
     hash: Option<String>,
 }
 
@@ -53,7 +55,7 @@ pub(super) struct Watched {
 }
 
 impl Watched {
-    /// Notes the executables before the first run, which may not live to report them.
+    /// Records the versions of the executables before the first run, which may die before it can report its files.
     pub(super) fn new(executables: &Executables) -> Watched {
         let watched = Watched { root: executables.root.clone() };
         let mut all = SEEN.lock().unwrap_or_else(PoisonError::into_inner);
@@ -63,6 +65,7 @@ impl Watched {
         watched
     }
 
+    /// The file that runs actually read for `path`, which is its copy if there is a `root`.
     fn real(&self, path: &Path) -> PathBuf {
         self.root.as_ref().map_or_else(|| path.to_owned(), |root| root.join(path.strip_prefix("/").unwrap_or(path)))
     }
@@ -84,10 +87,12 @@ impl Watched {
         let mut all = SEEN.lock().unwrap_or_else(PoisonError::into_inner);
         for (path, hash) in report.iter().flat_map(|report| &report.host_files).filter(|(_, hash)| *hash != DIRECTORY) {
             let path = self.real(path);
-            if seen(&mut all, &path).hash.get_or_insert_with(|| hash.clone()) != hash {
+            let first_hash = seen(&mut all, &path).hash.get_or_insert_with(|| hash.clone());
+            if first_hash != hash {
                 return Err(changed(&path));
             }
         }
+
         let has_passed = report.is_some_and(|report| report.outcome == Outcome::Pass && !death::is_death(report));
         for (path, seen) in all.iter_mut() {
             let version = Version::of(path);
@@ -95,12 +100,13 @@ impl Watched {
                 continue;
             }
             // Writing the same bytes in place truncates the file first, which breaks a program that has mapped it.
-            let is_rewritten = seen
-                .version
-                .zip(version)
-                .is_some_and(|(old, new)| old.inode == new.inode && old.modified != new.modified);
+            // So a rewrite may have caused a failure even if the hash is unchanged.
+            let is_rewritten = match (seen.version, version) {
+                (Some(old), Some(new)) => old.inode == new.inode && old.modified != new.modified,
+                _ => false,
+            };
             let differs = |hash: &String| hash_of(path).ok().as_ref() != Some(hash);
-            if version.is_none() || is_rewritten && !has_passed || seen.hash.as_ref().is_some_and(differs) {
+            if version.is_none() || (is_rewritten && !has_passed) || seen.hash.as_ref().is_some_and(differs) {
                 return Err(changed(path));
             }
             seen.version = version;

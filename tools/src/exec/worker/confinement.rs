@@ -1,4 +1,5 @@
-//! Takes from a worker what no run of programs needs: the network, and write access outside of its output.
+//! Confines a worker that runs programs: Landlock denies writes outside its output directory, and a seccomp filter
+//! denies sockets. No run of programs needs either.
 //!
 //! The system calls of a program never reach the host, so this only limits the damage of a bug in the simulator. It
 //! is not a defence against hostile code, which shares its memory with the worker's other threads.
@@ -23,7 +24,7 @@ fn deny_writes(output: Option<&Path>) -> Result<RulesetStatus> {
     Ok(Ruleset::default().handle_access(writes)?.create()?.add_rules(rules)?.restrict_self()?.ruleset)
 }
 
-/// Landlock covers only TCP. io_uring could open a socket too.
+/// Uses seccomp, because Landlock's network rules cover only TCP. io_uring is denied too, since it could open a socket.
 fn deny_sockets() -> Result<()> {
     let calls = [libc::SYS_socket, libc::SYS_io_uring_setup].map(|call| (call, Vec::new())).into();
     let denial = SeccompAction::Errno(libc::EACCES as u32);

@@ -1,4 +1,5 @@
-//! Turns the abnormal end of a worker into a failure of its run. Its kind names the cause.
+//! Turns the abnormal end of a worker process into a failure of the run that it was making. The kind of the failure
+//! names the cause, such as a hang, a stack overflow or a limit.
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
@@ -38,7 +39,7 @@ pub(crate) enum Death {
     Overran(Overrun, Duration, Profile),
 }
 
-/// What a worker has said about the run with which it ended.
+/// What a worker has reported and printed about the run during which it died.
 #[derive(Default)]
 pub(crate) struct LastWords {
     /// The failure that the run has reported, if it could. It is more precise than what the parent can see.
@@ -47,7 +48,7 @@ pub(crate) struct LastWords {
     pub output: Vec<String>,
 }
 
-/// The signal that has ended a worker, with its usual sender, unless a run can cause it.
+/// If a worker was killed by a signal that a run cannot cause, returns that signal and its likely cause.
 pub(super) fn signal_from_outside(status: ExitStatus) -> Option<(Signal, &'static str)> {
     let signal = Signal::try_from(status.signal()?).ok()?;
     let cause = match signal {
@@ -63,9 +64,10 @@ pub(super) fn signal_from_outside(status: ExitStatus) -> Option<(Signal, &'stati
     Some((signal, cause))
 }
 
-/// The failure for an overrun. `reported` says where a run that made no progress was.
+/// The failure of a run that the watchdog has ended. `reported` is the worker's own report of where the run was stuck.
 fn overran(overrun: Overrun, limit: Duration, profile: &Profile, reported: Option<Failure>) -> Failure {
-    let [limit, stuck] = [limit, hang_after(limit)].map(humantime::format_duration);
+    let stuck = humantime::format_duration(hang_after(limit));
+    let limit = humantime::format_duration(limit);
     let (kind, what, help) = match overrun {
         Overrun::Slow => (
             TIMEOUT,
@@ -99,7 +101,8 @@ fn overran(overrun: Overrun, limit: Duration, profile: &Profile, reported: Optio
         ),
     };
     let place = reported.map(|failure| format!("\n{}", failure.explanation)).unwrap_or_default();
-    // The explanation of a bug must be the same each time, and samples are not.
+    // Only a run without a verdict gets the profile. The explanation of a bug must be reproducible, and sampled times
+    // are not.
     let profile = if kind.is_limit() { profile::describe(profile) } else { String::new() };
     let failure = Failure::new(kind, 0, format!("{what}; {help}{place}{profile}"));
     if overrun == Overrun::Locked { failure.refined("lock") } else { failure }
@@ -149,7 +152,8 @@ fn ended(status: ExitStatus, output: &[String]) -> Failure {
     Failure::new(FailureKind::Process(how), 0, text)
 }
 
-/// Rust's messages name a thread as `thread 'seed 3' (4711)`: the number is another one each time.
+/// Removes the thread id from a message of Rust's runtime, such as `thread 'seed 3' (4711)`, because it differs each
+/// time.
 fn without_thread_id(line: &str) -> String {
     let parts = line.split_once("' (").and_then(|(name, rest)| Some((name, rest.split_once(')')?)));
     match parts {
@@ -179,7 +183,7 @@ pub(crate) fn report(task: &Task<'_>, seed: u64, failure: Failure) -> Report {
     report
 }
 
-/// Whether a report is of that kind.
+/// Whether the run has ended its worker process, so that the report comes from [`report`].
 pub(crate) fn is_death(report: &Report) -> bool {
     report.violations().chain(&report.known).any(|failure| failure.kind.ends_process())
 }

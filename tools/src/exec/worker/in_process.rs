@@ -1,4 +1,4 @@
-//! Runs made in this process.
+//! The runner that makes runs in the calling process. Every worker uses it, and so does a command that has no workers.
 
 use std::ops::Range;
 use std::path::Path;
@@ -20,10 +20,11 @@ const MAX_LINES: usize = 1_000_000;
 /// Makes runs of these tasks.
 pub(crate) struct InProcess<'a> {
     tasks: &'a [Task<'a>],
+    /// The trace of the last call of [`Runner::record`].
     kept: Vec<TraceLine>,
     /// One meter serves all runs, so that each block of code costs one trap.
     code_meter: Option<Arc<CodeMeter>>,
-    /// Only a worker has them, since no other process can fork safely.
+    /// Only a worker uses snapshots, since no other process can fork safely.
     pub(super) snapshots: Option<Arc<Snapshots>>,
 }
 
@@ -34,7 +35,7 @@ impl<'a> InProcess<'a> {
     }
 }
 
-/// Replaces the paths of copies by those of their originals, which are the same for all shards.
+/// Replaces the paths of copied executables by the paths of their originals, which are the same for all shards.
 fn name_originals(code: &mut ReachedCode) {
     for blocks in code.executables.values_mut() {
         if let Some(below) = Executables::provided().root.and_then(|root| blocks.path.strip_prefix(root).ok()) {
@@ -50,7 +51,8 @@ impl Runner for InProcess<'_> {
         let options = RunOptions { coverage: true, code_meter, snapshots, ..RunOptions::default() };
         let mut ran = task::run(&self.tasks[run.scenario], run.seed, options);
         if let RunResult::Ended(report) = &mut ran {
-            // Only a bundle needs these. A log that grows in a listed directory must not make two reports differ.
+            // Only a bundle needs these fields. They are cleared so that two reports do not differ merely because a
+            // file has grown in a directory that the run has listed.
             report.unread_files.clear();
             report.file_times.clear();
             report.host_links.clear();

@@ -25,7 +25,7 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 const DEFAULT_MEMORY: Memory = Memory(if cfg!(target_os = "linux") { 4 << 30 } else { 0 });
 
 impl Limits {
-    /// These limits, and those of `other` in place of the defaults.
+    /// These limits, with each unset one taken from `other`.
     pub(crate) fn or(self, other: Limits) -> Limits {
         Limits { timeout: self.timeout.or(other.timeout), memory: self.memory.or(other.memory) }
     }
@@ -41,8 +41,8 @@ impl Limits {
     }
 }
 
-/// The limit of the host that may have made an allocation fail, as the shell names it. Both also count addresses
-/// that are only reserved, so neither has a safe size.
+/// The shell command for the resource limit that may have made an allocation fail, if one is set. `RLIMIT_AS` and
+/// `RLIMIT_DATA` also count address space that is only reserved, so even a large value may be the cause.
 pub(super) fn limit_of_host() -> Option<&'static str> {
     let is_set = |resource| getrlimit(resource).is_ok_and(|(soft, _)| soft != RLIM_INFINITY);
     let limits = [(Resource::RLIMIT_AS, "ulimit -v"), (Resource::RLIMIT_DATA, "ulimit -d")];

@@ -59,7 +59,8 @@ pub(crate) enum Workers {
     Threads,
 }
 
-/// The environment of a worker, which must not affect its runs.
+/// The part that a worker plays when runs are compared between two processes. It determines the worker's environment,
+/// which must not affect its runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Side {
     /// The parent's environment.
@@ -97,13 +98,14 @@ pub(crate) enum RunResult {
     BadScenario(Box<ScenarioError>),
     /// The harness failed.
     Broken(String),
-    /// No run can be made on this host: no worker starts, it denies what runs need, or their files change.
+    /// No further run can be made on this host: workers fail to start, the host denies something that runs need, or
+    /// their files have changed.
     NoWorker(String),
     /// The programs run from a copy, which lacks the contents of a file that the run has read.
     NotCopied {
         /// The path of the original.
         file: PathBuf,
-        /// The same as an error message.
+        /// The error message.
         why: String,
     },
 }
@@ -171,5 +173,6 @@ pub(crate) trait Runner {
 ///
 /// If the scenario is invalid with this seed, or the harness fails.
 pub(crate) fn report(runner: &mut dyn Runner, run: Run) -> Result<Box<Report>> {
-    runner.run(run).ok_or_else(|| anyhow!("interrupted"))?.0.into_report()
+    let (result, _) = runner.run(run).ok_or_else(|| anyhow!("interrupted"))?;
+    result.into_report()
 }

@@ -1,4 +1,5 @@
-//! The output of a worker. A bounded part goes to the observer; the last lines are kept to explain the worker's death.
+//! Reads the stdout and stderr of a worker. A limited number of lines is passed to the observer, and the last lines of
+//! the current run are kept in case they are needed to explain the worker's death.
 
 use std::collections::VecDeque;
 use std::io::{BufRead, PipeReader, Read};
@@ -14,12 +15,12 @@ use crate::base::observer::Observer;
 /// The ASCII record separator, which a worker prints before the output of each run.
 pub(crate) const MARK: u8 = 0x1e;
 
-/// Lines that all workers together may show.
-const SHOWN: usize = 200;
-/// Lines of a run that are kept.
-const KEPT: usize = 8;
-/// Bytes of a line that are shown and kept.
-const WIDTH: usize = 1000;
+/// The number of lines that all workers together may show.
+const MAX_SHOWN_LINES: usize = 200;
+/// The number of lines that are kept of each run.
+const MAX_KEPT_LINES: usize = 8;
+/// The length at which a line is truncated.
+const MAX_LINE_BYTES: usize = 1000;
 
 /// The shared destination of the output of all workers.
 pub(crate) struct Shown {
@@ -30,7 +31,7 @@ pub(crate) struct Shown {
 impl Shown {
     /// Passes the lines on to `observer`.
     pub(crate) fn new(observer: Arc<dyn Observer>) -> Arc<Shown> {
-        Arc::new(Shown { observer, left: AtomicUsize::new(SHOWN) })
+        Arc::new(Shown { observer, left: AtomicUsize::new(MAX_SHOWN_LINES) })
     }
 
     /// A destination that passes nothing on.
@@ -51,6 +52,7 @@ impl Shown {
 /// The output of one worker.
 pub(crate) struct Output {
     tail: Arc<Mutex<VecDeque<String>>>,
+    /// Never receives a message, but is disconnected when the reading thread ends.
     ended: Receiver<()>,
 }
 
@@ -65,9 +67,9 @@ impl Output {
             let mut splitter = Splitter::default();
             let mut chunk = [0; 64 << 10];
             while let Ok(read @ 1..) = pipe.read(&mut chunk) {
-                splitter.split(&chunk[..read], |line| take(line, &lines, &shown));
+                splitter.split(&chunk[..read], |line| handle_line(line, &lines, &shown));
             }
-            // A mark ends with a newline, so this is none.
+            // An unterminated last line cannot be a mark, because a newline follows every mark.
             splitter.rest(|line| keep(line, &mut lock(&lines), &shown));
         });
         Output { tail, ended }
@@ -90,7 +92,8 @@ fn lock(tail: &Mutex<VecDeque<String>>) -> MutexGuard<'_, VecDeque<String>> {
     tail.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn take(line: &[u8], tail: &Mutex<VecDeque<String>>, shown: &Shown) {
+/// Handles a complete line. A mark at its end means that a new run begins, so the kept lines are discarded.
+fn handle_line(line: &[u8], tail: &Mutex<VecDeque<String>>, shown: &Shown) {
     let mut tail = lock(tail);
     // Output without a final newline may precede the mark.
     let (line, is_mark) = match line.split_last() {
@@ -105,10 +108,12 @@ fn take(line: &[u8], tail: &Mutex<VecDeque<String>>, shown: &Shown) {
     }
 }
 
+/// Shows a line and appends it to the tail. A message that explains the worker's exit is never evicted from the tail,
+/// so that the backtrace after it cannot displace it.
 fn keep(line: &[u8], tail: &mut VecDeque<String>, shown: &Shown) {
     let line = String::from_utf8_lossy(line).into_owned();
     shown.line(&line);
-    if tail.len() < KEPT {
+    if tail.len() < MAX_KEPT_LINES {
         tail.push_back(line);
     } else if tail.front().is_some_and(|first| !death::explains_exit(first)) {
         tail.pop_front();
@@ -123,20 +128,25 @@ struct Splitter {
 }
 
 impl Splitter {
-    /// It searches with the library's memchr, not byte by byte. A worker that floods its output waits for this
-    /// function, and that wait does not count towards its time limit.
+    /// Calls `each` for every line that `bytes` completes.
+    ///
+    /// Newlines are found with `skip_until`, which uses memchr. Speed matters, because a worker that floods its output
+    /// waits for this function, and that wait does not count towards its time limit.
     fn split(&mut self, mut bytes: &[u8], mut each: impl FnMut(&[u8])) {
         while !bytes.is_empty() {
             let all = bytes;
-            let part = &all[..bytes.skip_until(b'\n').expect("a slice can be read")];
+            let consumed = bytes.skip_until(b'\n').expect("a slice can be read");
+            let part = &all[..consumed];
             let text = part.strip_suffix(b"\n").unwrap_or(part);
-            let (kept, cut) = text.split_at(text.len().min(WIDTH.saturating_sub(self.line.len())));
+            let room = MAX_LINE_BYTES.saturating_sub(self.line.len());
+            let (kept, cut) = text.split_at(text.len().min(room));
             self.line.extend_from_slice(kept);
             // A mark is kept even in a truncated line.
-            if self.line.len() == WIDTH && cut.contains(&MARK) {
+            if self.line.len() == MAX_LINE_BYTES && cut.contains(&MARK) {
                 self.line.push(MARK);
             }
-            if text.len() < part.len() {
+            let has_newline = text.len() < part.len();
+            if has_newline {
                 each(&self.line);
                 self.line.clear();
             }
@@ -192,7 +202,7 @@ mod tests {
         let (kept, _) = read(b"\x1e\none\ntwo\xff\x1e");
         assert_eq!(kept, ["one", "two\u{fffd}\u{1e}"]);
         let (kept, _) = read(&[MARK].repeat(1 << 20));
-        assert_eq!(kept[0].len(), WIDTH + 1);
+        assert_eq!(kept[0].len(), MAX_LINE_BYTES + 1);
         let (kept, _) = read(&[&b"x".repeat(1 << 20)[..], b"\x1e\nthree\n"].concat());
         assert_eq!(kept, ["three"]);
     }
@@ -200,12 +210,12 @@ mod tests {
     #[test]
     fn a_flood_is_bounded() {
         let (kept, shown) = read(&b"a line\n".repeat(10_000));
-        assert_eq!(kept.len(), KEPT);
-        assert_eq!(shown.lines().count(), SHOWN + 1);
+        assert_eq!(kept.len(), MAX_KEPT_LINES);
+        assert_eq!(shown.lines().count(), MAX_SHOWN_LINES + 1);
         // A backtrace does not evict its error message.
         let (kept, _) = read(format!("a\nmemory allocation of 9 bytes failed\n{}", "b\n".repeat(100)).as_bytes());
-        assert!(kept[0].starts_with("memory allocation") && kept.len() == KEPT, "{kept:?}");
+        assert!(kept[0].starts_with("memory allocation") && kept.len() == MAX_KEPT_LINES, "{kept:?}");
         let (kept, _) = read(&b"x".repeat(1 << 20));
-        assert_eq!(kept, ["x".repeat(WIDTH)]);
+        assert_eq!(kept, ["x".repeat(MAX_LINE_BYTES)]);
     }
 }

@@ -37,9 +37,11 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 const PATIENCE: Duration = Duration::from_secs(1);
 /// The interval at which a waiting parent checks for a stop.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// If one poll takes longer, the process was suspended: Slurm does that to all processes of a task that it preempts.
-const SUSPENDED: Duration = Duration::from_secs(1);
-/// A worker is given up when it has used no CPU time for so many times the limit of a run, and for at least this long.
+/// The most time that is counted for one poll of the socket. A longer poll means that this process was suspended, as
+/// Slurm does to all processes of a task that it preempts.
+const MAX_POLL_TIME: Duration = Duration::from_secs(1);
+/// A worker counts as blocked when it has used no CPU time for this multiple of a run's time limit, and for at least
+/// [`MIN_BLOCKED`].
 const BLOCKED_TIMEOUTS: u32 = 5;
 const MIN_BLOCKED: Duration = Duration::from_secs(30);
 
@@ -49,8 +51,8 @@ const HANG_REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The signal that asks a worker where its run hangs.
 pub(crate) const NAME_HANG: Signal = Signal::SIGUSR2;
 
-/// The variables of the second side, besides those of the dynamic linker. The last variable changes the order in which
-/// the allocator reuses memory.
+/// The environment of a worker on [`Side::Second`], which inherits only the `LD_*` variables. `GLIBC_TUNABLES` changes
+/// the order in which the allocator reuses memory.
 const SECOND_ENVIRONMENT: [(&str, &str); 7] = [
     ("TZ", "Pacific/Chatham"),
     ("LANG", "tr_TR.UTF-8"),
@@ -64,11 +66,11 @@ const SECOND_ENVIRONMENT: [(&str, &str); 7] = [
 /// How to start a worker.
 pub(crate) struct Launch {
     program: PathBuf,
-    /// The encoded setup request of each side.
+    /// The encoded [`Request::Setup`] of each side, indexed by [`Side`].
     setups: [Vec<u8>; 3],
-    /// The encoded request that follows it.
+    /// The encoded [`Request::Tasks`].
     tasks: Vec<u8>,
-    /// Where workers are taken from and left, if they outlive their runners.
+    /// The list from which workers are taken and to which they are returned, if they are reused.
     pub(super) idle: Option<IdleWorkers>,
     shown: Arc<Shown>,
     pub(super) files: Watched,
@@ -122,13 +124,14 @@ impl Launch {
     }
 }
 
-/// The workers that earlier lists of runs have left. They still have their snapshots and the results of cached steps.
+/// Workers that are kept between lists of runs, so that their snapshots and the results of cached steps can be reused.
 pub(crate) type IdleWorkers = Arc<Mutex<Vec<WorkerProcess>>>;
 
 /// A running worker, which is killed on drop.
 pub(crate) struct WorkerProcess {
-    /// The number of its runs, and the duration of the longest.
+    /// The number of runs that it has made.
     pub(super) made: u64,
+    /// The duration of its longest run.
     pub(super) longest: Duration,
     /// A hash of the setup that it was started with.
     setup: u64,
@@ -187,7 +190,8 @@ impl WorkerProcess {
         Err(format!("a worker process failed to start: {why}"))
     }
 
-    /// Such a write can block: the tasks may exceed the socket's buffer, and the worker may never read.
+    /// Writes to the worker from another thread. The write can block, because the tasks may exceed the socket's buffer
+    /// and the worker may never read them.
     fn send_in_background(&self, bytes: Vec<u8>) -> io::Result<()> {
         let mut stream = self.stream.try_clone()?;
         thread::spawn(move || io::Write::write_all(&mut stream, &bytes));
@@ -198,14 +202,22 @@ impl WorkerProcess {
     /// run that was asked for speculatively. If that takes unusually long, a new worker is cheaper.
     fn replace_tasks(&mut self, launch: &Launch) -> bool {
         let deadline = Instant::now() + PATIENCE + 2 * self.longest;
-        let mut is_usable = self.send_in_background(launch.tasks.clone()).is_ok();
-        while is_usable && Instant::now() < deadline {
-            is_usable = match self.inbox.next() {
+        if self.send_in_background(launch.tasks.clone()).is_err() {
+            return false;
+        }
+        while Instant::now() < deadline {
+            match self.inbox.next() {
                 Ok(Some(Reply::Ready)) => return true,
-                Ok(Some(reply)) => matches!(reply, Reply::Alive | Reply::Ran { is_last: false, .. }),
-                Ok(None) => !matches!(self.inbox.fill(&self.stream), Ok(0)),
-                Err(_) => false,
-            };
+                // These belong to runs of the previous tasks.
+                Ok(Some(Reply::Alive | Reply::Ran { is_last: false, .. })) => {}
+                Ok(Some(_)) | Err(_) => return false,
+                Ok(None) => {
+                    // An error is normally the socket's read timeout, so only EOF ends the wait.
+                    if let Ok(0) = self.inbox.fill(&self.stream) {
+                        return false;
+                    }
+                }
+            }
         }
         false
     }
@@ -237,7 +249,7 @@ impl WorkerProcess {
             match self.inbox.fill(&self.stream).map_err(|error| error.kind()) {
                 Ok(1..) => silence = Duration::ZERO,
                 Err(ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted) => {
-                    silence += began.elapsed().min(SUSPENDED);
+                    silence += began.elapsed().min(MAX_POLL_TIME);
                 }
                 Ok(0) | Err(_) => return Received::Closed,
             }
@@ -276,7 +288,7 @@ impl WorkerProcess {
     pub(crate) fn kill(mut self) -> LastWords {
         let deadline = Instant::now() + HANG_REPORT_TIMEOUT;
         while !self.has_exited() && Instant::now() < deadline {
-            // Now and then the run is where it cannot answer.
+            // The signal is repeated, because it may arrive at a point at which the run cannot report its location.
             let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(self.child.id() as i32), NAME_HANG);
             thread::sleep(Duration::from_millis(10));
         }
@@ -294,7 +306,8 @@ impl WorkerProcess {
 
 impl Drop for WorkerProcess {
     fn drop(&mut self) {
-        // Only the worker can reap its snapshot, whose CPU time would otherwise be missing from that of the command.
+        // A worker with a snapshot is first asked to exit, by closing its socket. Only the worker can reap that child,
+        // whose CPU time would otherwise be missing from that of the command.
         if has_children(self.child.id()) && !self.has_exited() && self.stream.shutdown(Shutdown::Write).is_ok() {
             let deadline = Instant::now() + PATIENCE;
             while !self.has_exited() && Instant::now() < deadline {
@@ -350,6 +363,15 @@ fn spawn(launch: &Launch, side: Side) -> io::Result<WorkerProcess> {
     // The second side only repeats runs whose output the first has shown.
     let shown = if side == Side::Second { launch.shown.muted() } else { launch.shown.clone() };
     let output = Output::read(pipe, shown);
-    let (setup, longest) = (XxHash3_64::oneshot(&launch.setups[side as usize]), Duration::ZERO);
-    Ok(WorkerProcess { made: 0, longest, setup, child, stream, inbox: Inbox::default(), output, fatal: None })
+    let setup = XxHash3_64::oneshot(&launch.setups[side as usize]);
+    Ok(WorkerProcess {
+        made: 0,
+        longest: Duration::ZERO,
+        setup,
+        child,
+        stream,
+        inbox: Inbox::default(),
+        output,
+        fatal: None,
+    })
 }

@@ -1,4 +1,4 @@
-//! The profile of a run that was ended at a limit, as lines of its explanation.
+//! Describes how far a run had got and where its CPU time went, for the explanation of a run that was ended at a limit.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use seedbed::boundary::{Consumer, Profile};
 use seedbed::{Phase, Stamp};
 
-/// The most consumers of CPU time that are named, and the most system calls.
+/// The maximum number of consumers of CPU time that are named, and likewise of system calls.
 const MAX_NAMED: usize = 4;
 
 /// The virtual time, the use of CPU time and the traffic, each after a line break.
@@ -31,7 +31,9 @@ pub(super) fn describe(profile: &Profile) -> String {
 
 /// `70% the simulator (60% in mprotect), 20% redis-server on server-0, 10% others`
 fn shares(profile: &Profile, total: Duration) -> String {
-    let (mut consumers, mut calls, mut simulator) = (Vec::new(), Vec::new(), Duration::ZERO);
+    let mut consumers = Vec::new();
+    let mut calls = Vec::new();
+    let mut simulator = Duration::ZERO;
     for (consumer, &time) in &profile.cpu {
         match consumer {
             Consumer::Node(node) => consumers.push((time, node.clone())),
@@ -40,15 +42,17 @@ fn shares(profile: &Profile, total: Duration) -> String {
             Consumer::LastStep => consumers.push((time, "the last step".to_owned())),
             Consumer::Simulator { call } => {
                 simulator += time;
-                calls.extend(call.as_ref().map(|call| (time, format!("in {call}"))));
+                if let Some(call) = call {
+                    calls.push((time, format!("in {call}")));
+                }
             }
         }
     }
     calls.sort_by_key(|(time, _)| Reverse(*time));
     calls.truncate(MAX_NAMED);
     let calls = percentages(&calls, total);
-    consumers
-        .push((simulator, if calls.is_empty() { "the simulator".into() } else { format!("the simulator ({calls})") }));
+    let label = if calls.is_empty() { "the simulator".into() } else { format!("the simulator ({calls})") };
+    consumers.push((simulator, label));
 
     consumers.sort_by_key(|(time, _)| Reverse(*time));
     let others = consumers.iter().skip(MAX_NAMED).map(|(time, _)| *time).sum();

@@ -22,8 +22,8 @@ use super::Side;
 use super::line::TraceLine;
 use super::watchdog::Overrun;
 
-/// The most bytes of a value. It is small enough to expose a length that is nonsense, and large enough for the setup of
-/// a shard, which lists all files of its mounts in about 200 bytes each.
+/// The maximum size of an encoded value. It is small enough to expose a corrupt length prefix, and large enough for the
+/// setup of a shard, which lists all files of its mounts in about 200 bytes each.
 const LIMIT: u64 = 64 << 20;
 
 /// The configuration of a worker.
@@ -50,11 +50,11 @@ pub(crate) struct TaskText {
     pub scenario: String,
     /// The planted bugs that are on.
     pub planted: Vec<String>,
-    /// As in the task.
+    /// See [`Task::reseed`](super::task::Task::reseed).
     pub reseed: Option<(u64, Reseed)>,
-    /// As in the task.
+    /// The file system, in place of the scenario's.
     pub model: Option<FileSystem>,
-    /// As in the task.
+    /// Whether a power loss preserves all unsynced data.
     pub lossless: bool,
 }
 
@@ -66,7 +66,7 @@ pub(crate) enum Request {
     /// The scenarios to run from now on; the reply is `Ready`. The runs that were asked for before are no longer
     /// needed, and may have no reply.
     Tasks(Vec<TaskText>),
-    /// Make a run; the reply is `RunResult`.
+    /// Make a run; the reply is `Ran`.
     Run {
         /// The task, by its index.
         task: usize,
@@ -114,7 +114,7 @@ pub(crate) enum Request {
 pub(crate) enum Reply {
     /// The tasks have been read.
     Ready,
-    /// The run is not blocked. This is not the reply to the request.
+    /// A heartbeat, which shows that the run is not blocked. The reply to the request is still to come.
     Alive,
     /// The run is about to end the worker with this failure. This is not the reply to the request.
     Fatal(Box<Failure>),
@@ -122,7 +122,7 @@ pub(crate) enum Reply {
     Overran(Overrun, Profile),
     /// A run has ended.
     Ran {
-        /// The run's seed, to be sure.
+        /// The run's seed, with which the parent checks that the reply matches its request.
         seed: u64,
         /// The duration of the run, in nanoseconds of real time.
         took_ns: u64,
@@ -144,7 +144,7 @@ pub(crate) enum Reply {
 /// The outcome of a run that the worker survived.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum End {
-    /// With a report, and its `reached_code` and `setup_cpu`, which are not serialized with it.
+    /// The run has a report. Its fields `reached_code` and `setup_cpu` are sent separately, because serde skips them.
     Report(Box<Report>, ReachedCode, Duration),
     /// The scenario is wrong.
     BadScenario(Vec<Diagnostic>),
@@ -173,18 +173,18 @@ pub(crate) fn frame(value: &impl Serialize) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Bytes that have arrived, as far as they are not read.
+/// A buffer of bytes that have been received but not decoded yet.
 #[derive(Default)]
 pub(crate) struct Inbox {
     bytes: Vec<u8>,
 }
 
 impl Inbox {
-    /// Reads once. Returns how much there was; nothing at the end of the stream.
+    /// Reads from the stream once. Returns the number of bytes, which is 0 at the end of the stream.
     ///
     /// # Errors
     ///
-    /// The stream's.
+    /// If the read fails or times out.
     pub(crate) fn fill(&mut self, mut stream: impl Read) -> io::Result<usize> {
         let mut chunk = [0; 16 * 1024];
         let read = stream.read(&mut chunk)?;
@@ -214,7 +214,7 @@ impl Inbox {
 ///
 /// # Errors
 ///
-/// The stream's, and [`frame`]'s.
+/// If the write fails, or the value exceeds [`LIMIT`].
 pub(crate) fn send(mut stream: impl Write, value: &impl Serialize) -> io::Result<()> {
     stream.write_all(&frame(value)?)
 }

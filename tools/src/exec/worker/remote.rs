@@ -1,4 +1,5 @@
-//! Runs made by a worker process, and by another one when that dies.
+//! The runner that sends its runs to a worker process. If the worker dies, the runner turns that into the result of the
+//! current run, and starts a new worker for the next one.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -16,7 +17,7 @@ use super::death::{self, Death, LastWords};
 use super::line::TraceLine;
 use super::process::{Launch, Received, WorkerProcess};
 use super::protocol::{End, Reply, Request};
-use super::serve::RECORDED;
+use super::serve::RECORDING_FACTOR;
 use super::task::Task;
 use super::watchdog::Overrun;
 use super::{Run, RunResult, Runner, Side, limits};
@@ -43,16 +44,17 @@ pub(crate) struct Remote<'a> {
     tasks: &'a [Task<'a>],
     stop: &'a Stop,
     process: Option<WorkerProcess>,
-    /// Asked for and not yet answered, the oldest first.
+    /// The runs that were requested and have not been answered yet, oldest first.
     asked: VecDeque<Run>,
-    /// When the worker began with the oldest.
+    /// When the worker began the oldest run in `asked`.
     since: Instant,
     /// The duration of the last run.
-    last: Duration,
+    last_duration: Duration,
     /// Whether the worker is to be replaced before the next run.
     needs_replacement: bool,
-    /// Whether the oldest is made a second time.
+    /// Whether the oldest run in `asked` is being retried in a fresh worker.
     is_retry: bool,
+    /// The number of consecutive protocol errors.
     protocol_errors: u32,
 }
 
@@ -67,18 +69,19 @@ impl<'a> Remote<'a> {
             process: None,
             asked: VecDeque::new(),
             since: Instant::now(),
-            last: Duration::ZERO,
+            last_duration: Duration::ZERO,
             needs_replacement: false,
             is_retry: false,
             protocol_errors: 0,
         }
     }
 
-    /// Whether to ask for one more run: two are on their way, so that the worker need not wait for the next.
+    /// Whether another run can be requested. If runs are short, two are kept in flight, so that the worker never waits
+    /// for a request.
     pub(crate) fn has_capacity(&self) -> bool {
         match self.asked.len() {
             0 => true,
-            1 => self.last < SHORT_RUN && !self.needs_replacement,
+            1 => self.last_duration < SHORT_RUN && !self.needs_replacement,
             _ => false,
         }
     }
@@ -103,10 +106,14 @@ impl<'a> Remote<'a> {
         let run = *self.asked.front()?;
         let (ran, took) = self.wait(run)?;
         let report = if let RunResult::Ended(report) = &ran { Some(&**report) } else { None };
-        let ran = self.launch.files.check(report).map_or_else(RunResult::NoWorker, |()| ran);
+        let ran = match self.launch.files.check(report) {
+            Ok(()) => ran,
+            Err(why) => RunResult::NoWorker(why),
+        };
+
         self.asked.pop_front();
         self.since = Instant::now();
-        self.last = took;
+        self.last_duration = took;
         self.is_retry = false;
         self.needs_replacement = self.made() + 1 >= MAX_RUNS
             || self.needs_replacement
@@ -114,7 +121,7 @@ impl<'a> Remote<'a> {
         Some((ran, took))
     }
 
-    /// Whether the worker has grown over its runs.
+    /// Whether the worker uses so much memory that it should be replaced.
     fn has_grown(&self) -> bool {
         let Some(memory) = self.process.as_ref().and_then(WorkerProcess::memory) else { return false };
         match self.launch.memory {
@@ -132,14 +139,17 @@ impl<'a> Remote<'a> {
         RunResult::Ended(Box::new(death::report(&self.tasks[run.scenario], run.seed, failure)))
     }
 
-    /// The result of a run whose worker has ended, or `None` if the run deserves another try in a fresh worker: a
-    /// signal from outside may not come again, and earlier runs may have leaked memory.
+    /// The result of a run whose worker has exited, or `None` if the run should be retried in a fresh worker. A retry
+    /// is made after a signal from outside, which may not come again, and after a lack of memory that earlier runs may
+    /// have caused.
     fn ended(&self, run: Run, status: ExitStatus, words: LastWords, may_have_leaked: bool) -> Option<RunResult> {
         if let Some((signal, cause)) = death::signal_from_outside(status) {
+            if !self.is_retry {
+                return None;
+            }
             let why = format!("two worker processes in a row were killed by {signal}; {cause}");
             let ends_each_run = matches!(signal, Signal::SIGSYS | Signal::SIGXFSZ);
-            let result = if ends_each_run { RunResult::NoWorker(why) } else { RunResult::Broken(why) };
-            return self.is_retry.then_some(result);
+            return Some(if ends_each_run { RunResult::NoWorker(why) } else { RunResult::Broken(why) });
         }
         let failure = death::failure(Death::Ended(status), words);
         if failure.kind == death::OUT_OF_MEMORY {
@@ -163,11 +173,17 @@ impl<'a> Remote<'a> {
         )
     }
 
+    /// Waits for the result of `run`, which is the oldest request, and retries it if necessary. Returns `None` if the
+    /// sweep was stopped.
     fn wait(&mut self, run: Run) -> Option<(RunResult, Duration)> {
         if let Err(why) = self.start() {
             // The signal that ends the sweep may have ended the worker.
-            return (!self.stop.is_interrupted_soon()).then_some((RunResult::NoWorker(why), Duration::ZERO));
+            if self.stop.is_interrupted_soon() {
+                return None;
+            }
+            return Some((RunResult::NoWorker(why), Duration::ZERO));
         }
+
         let since = self.since;
         // Earlier runs may have used up the memory of this one.
         let may_have_leaked = self.made() > 0 && !self.is_retry;
@@ -175,9 +191,11 @@ impl<'a> Remote<'a> {
         let ran = match received {
             Received::Reply(Reply::Ran { seed, took_ns, end, is_last }) if seed == run.seed => {
                 let took = Duration::from_nanos(took_ns);
-                self.process.take_if(|_| is_last);
-                if let Some(process) = &mut self.process {
-                    (process.made, process.longest) = (process.made + 1, process.longest.max(took));
+                if is_last {
+                    self.process = None;
+                } else if let Some(process) = &mut self.process {
+                    process.made += 1;
+                    process.longest = process.longest.max(took);
                 }
                 self.protocol_errors = 0;
                 return Some((self.ran(run, end), took));
@@ -197,17 +215,19 @@ impl<'a> Remote<'a> {
                 Err(error) => RunResult::Broken(format!("cannot wait for a worker process: {error}")),
             },
             Received::Reply(Reply::Overran(Overrun::Memory, _)) if may_have_leaked => {
-                (self.process, self.is_retry) = (None, true);
+                self.process = None;
+                self.is_retry = true;
                 return self.wait(run);
             }
             Received::Reply(Reply::Overran(overrun, profile)) => {
-                // The place at which a slow or a large run happens to be says nothing.
-                let has_place = !matches!(overrun, Overrun::Slow | Overrun::Memory);
-                let words = self.process.take().filter(|_| has_place).map(WorkerProcess::kill);
-                self.died(
-                    run,
-                    death::failure(Death::Overran(overrun, self.launch.timeout, profile), words.unwrap_or_default()),
-                )
+                let last_words = match self.process.take() {
+                    // The worker is asked for the location of a hang. Where a slow or a large run happens to be at the
+                    // moment explains nothing, so such a worker is just dropped.
+                    Some(process) if !matches!(overrun, Overrun::Slow | Overrun::Memory) => process.kill(),
+                    _ => LastWords::default(),
+                };
+                let death = Death::Overran(overrun, self.launch.timeout, profile);
+                self.died(run, death::failure(death, last_words))
             }
             Received::TimedOut => {
                 self.process = None;
@@ -237,7 +257,8 @@ impl<'a> Remote<'a> {
     fn ran(&self, run: Run, end: End) -> RunResult {
         match end {
             End::Report(mut report, reached_code, setup_cpu) => {
-                (report.reached_code, report.setup_cpu) = (reached_code, setup_cpu);
+                report.reached_code = reached_code;
+                report.setup_cpu = setup_cpu;
                 RunResult::Ended(report)
             }
             End::Broken(why) => RunResult::Broken(why),
@@ -280,7 +301,9 @@ impl<'a> Remote<'a> {
 
     fn ask_for_report(&mut self, request: &Request) -> Result<Box<Report>, String> {
         let reply = self.ask(request);
-        self.launch.files.check(if let Ok(Reply::Report(report)) = &reply { Some(report) } else { None })?;
+        // A file that has changed may be the reason for an error, so that is checked first.
+        let report = if let Ok(Reply::Report(report)) = &reply { Some(&**report) } else { None };
+        self.launch.files.check(report)?;
         match reply? {
             Reply::Report(report) => Ok(report),
             Reply::Cannot(why) => Err(why),
@@ -288,7 +311,7 @@ impl<'a> Remote<'a> {
         }
     }
 
-    /// Asks for something else than a run, while none is asked for.
+    /// Sends a request other than [`Request::Run`], and waits for the reply. No run may be in flight.
     fn ask(&mut self, request: &Request) -> Result<Reply, String> {
         self.start()?;
         let process = self.process.as_mut().ok_or("the sweep has ended")?;
@@ -298,8 +321,8 @@ impl<'a> Remote<'a> {
                 "it used more memory than --memory allows".to_owned()
             }
             Received::Reply(Reply::Overran(..)) => {
-                let limit = humantime::format_duration(self.launch.timeout.saturating_mul(RECORDED));
-                format!("it took more than {limit} of CPU time, which is {RECORDED} times --timeout")
+                let limit = humantime::format_duration(self.launch.timeout.saturating_mul(RECORDING_FACTOR));
+                format!("it took more than {limit} of CPU time, which is {RECORDING_FACTOR} times --timeout")
             }
             Received::Reply(reply) => return Ok(reply),
             Received::Closed => "the worker died".to_owned(),
@@ -314,8 +337,11 @@ impl<'a> Remote<'a> {
 
 impl Drop for Remote<'_> {
     fn drop(&mut self) {
-        if let Some(idle) = self.launch.idle.as_ref().filter(|_| !self.needs_replacement) {
-            idle.lock().unwrap_or_else(PoisonError::into_inner).extend(self.process.take());
+        if let Some(idle) = &self.launch.idle
+            && !self.needs_replacement
+            && let Some(process) = self.process.take()
+        {
+            idle.lock().unwrap_or_else(PoisonError::into_inner).push(process);
         }
     }
 }

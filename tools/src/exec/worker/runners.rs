@@ -46,8 +46,8 @@ impl<'a> Runners<'a> {
         Ok(Runners { tasks, launch })
     }
 
-    /// Lets the runners take their workers from a list, and leave them there. They must only be asked for runs and
-    /// traces, because a worker that was started for those cannot write files.
+    /// Makes the runners take their workers from `idle`, and return them to it. Such runners must be asked only for
+    /// runs and traces, because a reused worker has been confined without a directory to which it may write.
     pub(crate) fn reusing(self, idle: &IdleWorkers) -> Runners<'a> {
         Runners { launch: self.launch.map(|launch| launch.reusing(idle)), ..self }
     }
@@ -57,7 +57,7 @@ impl<'a> Runners<'a> {
         self.remote_on(Side::First, stop)
     }
 
-    /// The same for one side of a comparison.
+    /// Like [`Runners::remote`], for one side of a comparison.
     pub(crate) fn remote_on<'b>(&'b self, side: Side, stop: &'b Stop) -> Option<Remote<'b>> {
         self.launch.as_ref().map(|launch| Remote::new(launch, side, self.tasks, stop))
     }

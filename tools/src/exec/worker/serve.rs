@@ -31,8 +31,8 @@ use super::{Run, RunResult, Runner, Side};
 use crate::base::exit::{BadInput, Exit};
 use crate::catalog::registry::Registry;
 
-/// With a recorder a run may take this many times longer.
-pub(super) const RECORDED: u32 = 4;
+/// The factor by which the time limit is raised for a run that is recorded or frozen.
+pub(super) const RECORDING_FACTOR: u32 = 4;
 
 /// The functions that make the run of a seed and write its files to a directory. The caller knows their formats.
 pub(crate) struct Writers {
@@ -42,7 +42,7 @@ pub(crate) struct Writers {
     pub partial: fn(&Task<'_>, u64, &Path) -> Result<()>,
 }
 
-/// Makes runs until the parent has no more. Ends the process at the end.
+/// The main function of a worker, which serves requests until the parent closes the connection.
 ///
 /// # Errors
 ///
@@ -52,6 +52,7 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
     #[cfg(target_os = "linux")]
     nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL).context("cannot tie the worker to its parent")?;
     seedbed::boundary::report_hangs_on(NAME_HANG as i32).context("cannot catch the signal that locates a hang")?;
+
     let mut inbox = Inbox::default();
     let Some(Request::Setup(setup)) = next_request(&mut inbox, &stream) else {
         return Err(anyhow!("the worker got a request before its setup"));
@@ -66,6 +67,8 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
     if setup.side == Side::Second {
         perturb_process();
     }
+
+    // Notifications come from the watchdog and from the run, so the socket is shared with other threads.
     let stream = Arc::new(Mutex::new(stream));
     let shared = stream.clone();
     let notify = move |reply: Reply| {
@@ -80,19 +83,29 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
     })?;
     let reply = |reply: &Reply| {
         let stream = stream.lock().unwrap_or_else(PoisonError::into_inner);
-        // If it is too large for a frame, nothing has been written yet.
+        // If the reply is too large for a frame, nothing has been written yet, and an error can be sent in its place.
         send(&*stream, reply).or_else(|error| send(&*stream, &too_large(reply, &error.to_string())))
     };
-    let mut is_confined = setup.executables.paths.is_empty();
+
+    let mut needs_confinement = !setup.executables.paths.is_empty();
     while let Some(Request::Tasks(texts)) = requests.next() {
         snapshots.set_cancelled(false);
-        let tasks = tasks(&texts, registry).inspect_err(|error| _ = reply(&Reply::Cannot(format!("{error:#}"))))?;
+        let tasks = match parse_tasks(&texts, registry) {
+            Ok(tasks) => tasks,
+            Err(error) => {
+                let _ = reply(&Reply::Cannot(format!("{error:#}")));
+                return Err(error);
+            }
+        };
         reply(&Reply::Ready)?;
-        if !std::mem::replace(&mut is_confined, true) {
+        if needs_confinement {
+            needs_confinement = false;
+            // Confinement cannot be relaxed later, so wait for the first request, which may name an output directory.
             #[cfg(target_os = "linux")]
             super::confinement::confine(requests.peek().and_then(output_of));
         }
-        // The second side boots each run, so that a comparison also shows that a snapshot has not changed it.
+
+        // The second side makes each run from its start, so a comparison also shows that snapshots change nothing.
         let mut runner = InProcess::on(setup.side, &tasks);
         runner.snapshots = (setup.side != Side::Second).then(|| snapshots.clone());
         while let Some(request) = requests.next_if(|request| !matches!(request, Request::Tasks(_))) {
@@ -100,7 +113,7 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
                 continue;
             }
             let is_plain = matches!(request, Request::Run { .. } | Request::WritePartial { .. });
-            watchdog.begin(setup.timeout.saturating_mul(if is_plain { 1 } else { RECORDED }));
+            watchdog.begin(setup.timeout.saturating_mul(if is_plain { 1 } else { RECORDING_FACTOR }));
             let answer = answer(request, &mut runner, &tasks, writers);
             watchdog.end();
             reply(&answer)?;
@@ -112,8 +125,8 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
     Ok(Exit::Passed)
 }
 
-/// Snapshots whose children have the limits of a run. A run that exceeds one there is repeated in the worker itself,
-/// where the watchdog finds out why.
+/// Creates the worker's snapshots, whose forked children get the limits of a run. A run that exceeds a limit in a child
+/// is repeated in the worker itself, where the watchdog can diagnose it.
 fn supervised_snapshots(&Setup { timeout, memory, .. }: &Setup) -> Snapshots {
     Snapshots::new(move |Usage { pid, cpu }| {
         watchdog::restart_account();
@@ -163,7 +176,10 @@ fn next_request(inbox: &mut Inbox, stream: &UnixStream) -> Option<Request> {
         if let Some(request) = inbox.next().ok()? {
             return Some(request);
         }
-        inbox.fill(stream).ok().filter(|read| *read > 0)?;
+        let read = inbox.fill(stream).ok()?;
+        if read == 0 {
+            return None;
+        }
     }
 }
 
@@ -172,6 +188,7 @@ fn read_requests(mut inbox: Inbox, stream: UnixStream, snapshots: Arc<Snapshots>
     let (sender, requests) = mpsc::channel();
     thread::spawn(move || {
         while let Some(request) = next_request(&mut inbox, &stream) {
+            // New tasks mean that the parent no longer needs the runs that it has requested so far.
             if matches!(request, Request::Tasks(_)) {
                 snapshots.set_cancelled(true);
             }
@@ -179,7 +196,7 @@ fn read_requests(mut inbox: Inbox, stream: UnixStream, snapshots: Arc<Snapshots>
                 return;
             }
         }
-        // The current run must not boot anew when its snapshot is gone.
+        // Cancel first, or the current run would start again from the beginning when its snapshot is gone.
         snapshots.set_cancelled(true);
         snapshots.clear();
         process::exit(0);
@@ -187,7 +204,7 @@ fn read_requests(mut inbox: Inbox, stream: UnixStream, snapshots: Arc<Snapshots>
     requests
 }
 
-fn tasks<'a>(texts: &[TaskText], registry: &'a Registry<'_>) -> Result<Vec<Task<'a>>> {
+fn parse_tasks<'a>(texts: &[TaskText], registry: &'a Registry<'_>) -> Result<Vec<Task<'a>>> {
     let task = |text: &TaskText| {
         let scenario = Scenario::parse(&text.path, &text.scenario)?;
         let entry = registry.of(scenario.draft()).context("the worker does not have the parent's systems")?;
@@ -255,11 +272,12 @@ fn end(ran: RunResult) -> End {
     }
 }
 
-/// Divides the output of one run from that of the next. A failure to print is not the run's.
+/// Separates the output of one run from that of the next. A write error is ignored, because it must not fail the run.
 fn mark() {
     let _ = io::stderr().write_all(&[MARK, b'\n']);
 }
 
+/// The error that is sent instead of a reply that could not be sent.
 fn too_large(reply: &Reply, error: &str) -> Reply {
     let why = format!("the reply cannot be sent: {error}");
     match reply {

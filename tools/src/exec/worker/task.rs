@@ -1,4 +1,5 @@
-//! One run.
+//! A *task* is a scenario with everything but the seed that is needed to run it. All runners make their runs with
+//! [`run`].
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -26,15 +26,15 @@ const SHORTEST_HANG: Duration = Duration::from_secs(3);
 const MIN_INTERVAL: Duration = Duration::from_millis(1);
 const MAX_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The time that a run uses between two reports that it is not blocked.
-const REPORT_EVERY: Duration = Duration::from_millis(20);
+/// The time that a run uses between two heartbeats, which tell the parent that the run is not blocked.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(20);
 
-static HAS_NEW_ACCOUNT: AtomicBool = AtomicBool::new(false);
+static IS_RESTART_REQUESTED: AtomicBool = AtomicBool::new(false);
 
-/// Gives the run a whole limit again, because it goes on to another crash image, or waits for a child that has limits
-/// of its own.
+/// Resets the time that the current run has used. It is called for each crash image, which has a time limit of its own,
+/// and while the run waits for a forked child, which is limited separately.
 pub(super) fn restart_account() {
-    HAS_NEW_ACCOUNT.store(true, Ordering::Relaxed);
+    IS_RESTART_REQUESTED.store(true, Ordering::Relaxed);
 }
 
 /// Why a run was ended: its memory, or what it was doing when its time was over.
@@ -63,7 +63,8 @@ struct Account {
     limit: Duration,
     used: Duration,
     without_progress: Duration,
-    /// Whether the watchdog has seen the run. The interval before that belongs in part to earlier runs.
+    /// Whether the watchdog has woken up during this run. The interval before the first time is not charged, because it
+    /// partly belongs to earlier runs.
     is_open: bool,
 }
 
@@ -131,12 +132,15 @@ impl Watchdog {
             let Some(account) = guard.as_mut() else { continue };
             let before = cpu;
             cpu = cpu_of_other_threads().expect("the clocks were read before").max(before);
-            let activity = boundary::activity(if account.is_open { cpu - before } else { Duration::ZERO });
-            // A deadlock uses no CPU time. The nominal interval leaves out any time for which the process was stopped.
-            let time = if activity == Activity::Locked { interval } else { cpu - before };
+            let cpu_used = cpu - before;
+            let activity = boundary::activity(if account.is_open { cpu_used } else { Duration::ZERO });
+            // A deadlock uses no CPU time, so it is charged real time. Taking the nominal interval leaves out any time
+            // for which the process was stopped.
+            let time = if activity == Activity::Locked { interval } else { cpu_used };
+
             let overrun = if memory.is_some_and(|limit| memory_in_use(std::process::id()) > Some(limit)) {
                 Some(Overrun::Memory)
-            } else if HAS_NEW_ACCOUNT.swap(false, Ordering::Relaxed) || !account.is_open {
+            } else if IS_RESTART_REQUESTED.swap(false, Ordering::Relaxed) || !account.is_open {
                 *account = Account { limit: account.limit, is_open: true, ..Account::default() };
                 // A run that waits for a child uses no CPU time here, but is not blocked.
                 unreported += interval;
@@ -146,12 +150,13 @@ impl Watchdog {
             };
             if overrun.is_some() {
                 report(overrun);
+                // `guard` stays locked, so that `end` blocks and no other run begins.
                 loop {
                     thread::park();
                 }
             }
             unreported += time;
-            if unreported >= REPORT_EVERY {
+            if unreported >= HEARTBEAT_INTERVAL {
                 unreported = Duration::ZERO;
                 report(None);
             }
@@ -159,7 +164,8 @@ impl Watchdog {
     }
 }
 
-/// The watchdog's own time is left out, or a blocked run would seem to be running.
+/// The CPU time of the process without that of the calling thread. If the watchdog counted its own time, a blocked run
+/// would seem to be running.
 fn cpu_of_other_threads() -> nix::Result<Duration> {
     let read = |clock| clock_gettime(clock).map(Duration::from);
     Ok(read(ClockId::CLOCK_PROCESS_CPUTIME_ID)?.saturating_sub(read(ClockId::CLOCK_THREAD_CPUTIME_ID)?))
