@@ -1,7 +1,7 @@
 //! The picture of a dependency cycle of transactions, as a part of the page.
 //!
-//! A lane for each transaction, with a bar from its beginning to its commit, and an arrow to each one that must come
-//! after it. Time is not to scale. Scope is the reason for each arrow.
+//! Each transaction has a lane with a bar from its beginning to its commit, and an arrow to the transaction that must
+//! come after it. Time is not to scale. A table below the picture gives the reason for each arrow.
 
 use std::fmt::Write as _;
 
@@ -85,7 +85,7 @@ fn drawing(transactions: &[Involved], clock: Clock<'_>) -> String {
         let next = (lane + 1) % transactions.len();
         let from = middle(lane);
         let to = middle(next);
-        // The further apart the lanes, the wider the bend: no arrow hides another one.
+        // Arrows between distant lanes bend further out, so that they do not hide each other.
         let bend = end + 20 + ((ARROWS - 40) * lane.abs_diff(next) / transactions.len()).max(20);
         // Incoming and outgoing arrows meet a bar at different heights.
         let (from, to) = if next > lane { (from + 7, to - 2) } else { (from - 7, to + 2) };

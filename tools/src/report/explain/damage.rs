@@ -1,7 +1,7 @@
-//! Where the damage of a run was done: the writes that an operation has missed.
+//! Finds the *damage* of a failing run: the writes that a later operation should have seen, but did not.
 //!
-//! A check fails at the read that reveals a loss, which may be the last operation of the run. The cause is at the
-//! writes.
+//! A check fails at the read that reveals a loss, which may be the last operation of the run. The cause is usually near
+//! the writes, so the narrative and the page focus on them.
 
 use seedbed::check::{Details, Invocation};
 use seedbed::history::Line;
@@ -26,7 +26,7 @@ impl Damage {
     pub(super) fn of(run: &Recording) -> Option<Damage> {
         let failure = run.failure()?;
         let (missed, history) = (failure.missed()?, run.report.history.as_deref()?);
-        // An initial value is a write that no client has made.
+        // A checker treats an initial value as a write, but no client has made it, so it is not found in the history.
         let mut writes: Vec<usize> = missed.writes.iter().filter_map(|write| find(history, *write)).collect();
         writes.sort_unstable();
         writes.dedup();
@@ -40,7 +40,6 @@ impl Damage {
             by: find(history, missed.by)?,
             is_lost: matches!(failure.details.as_deref(), Some(Details::Lost(_))),
             nearest: closest.map_or(*writes.last()?, |(_, write)| write),
-
             writes,
         })
     }
@@ -51,7 +50,7 @@ impl Damage {
     }
 }
 
-/// The index of an operation. A history is in the order of invocation.
+/// Finds the index of an operation, by binary search, since a history is sorted by the time of invocation.
 pub(super) fn find(history: &[Line], Invocation { process, invoked_ns }: Invocation) -> Option<usize> {
     let first = history.partition_point(|line| line.invoked_ns < invoked_ns);
     (first..history.len())

@@ -1,6 +1,7 @@
 //! The requests and replies of an operation, in readable form.
 //!
-//! A built-in client notes each as a whole. Of a client program, the trace has only the first bytes of each segment.
+//! There are two sources. A built-in client records each request and reply completely, in a trace record that is called
+//! a *note* here. For a client program, the trace has only an *excerpt* with the first bytes of each TCP segment.
 
 use std::collections::BTreeSet;
 
@@ -13,8 +14,8 @@ use crate::exec::recording::Recording;
 const MAX_JOINED: usize = 64;
 
 /// A request or a reply.
-pub(super) struct Said<'a> {
-    /// The note, or the first segment.
+pub(super) struct RequestOrReply<'a> {
+    /// The event of the note, or else of the first segment.
     pub event: usize,
     pub is_request: bool,
     /// The other end, if the trace has it.
@@ -24,8 +25,8 @@ pub(super) struct Said<'a> {
     pub segment: Option<usize>,
 }
 
-impl Said<'_> {
-    /// Whether a client has noted it as a whole.
+impl RequestOrReply<'_> {
+    /// Whether this comes from a note, as opposed to excerpts of segments.
     pub(super) fn is_note(&self) -> bool {
         self.segment != Some(self.event)
     }
@@ -42,25 +43,38 @@ pub(super) fn during<'a>(run: &'a Recording, line: &'a Line) -> impl Iterator<It
     let mut has_ended = false;
     of_client.skip_while(move |(_, record)| !is_invocation(record)).take_while(move |(_, record)| {
         let is_end = record.kind == Kind::Op && !is_invocation(record) && Some(record.at_ns) == line.ended_ns;
-        !std::mem::replace(&mut has_ended, is_end)
+        // Stop after the completion, which is still included.
+        let is_included = !has_ended;
+        has_ended = is_end;
+        is_included
     })
 }
 
-/// What the client of an operation has asked and heard over TCP, or has noted, in order.
-pub(super) fn of<'a>(run: &'a Recording, line: &'a Line) -> Vec<Said<'a>> {
-    let (mut notes, mut pieces): (Vec<Said<'a>>, Vec<Said<'a>>) = (Vec::new(), Vec::new());
+/// The requests and replies of an operation, in order. They come from the client's notes if it has made any, and
+/// otherwise from its TCP segments.
+pub(super) fn of<'a>(run: &'a Recording, line: &'a Line) -> Vec<RequestOrReply<'a>> {
+    let mut notes: Vec<RequestOrReply<'a>> = Vec::new();
+    // Consecutive segments in one direction and with the same server form one piece.
+    let mut pieces: Vec<RequestOrReply<'a>> = Vec::new();
     let mut seen = BTreeSet::new();
     for (event, record) in during(run, line) {
         match &record.payload {
             Payload::Request { to, text } => {
-                notes.push(Said { event, is_request: true, server: to.as_deref(), text: text.clone(), segment: None });
+                notes.push(RequestOrReply {
+                    event,
+                    is_request: true,
+                    server: to.as_deref(),
+                    text: text.clone(),
+                    segment: None,
+                });
             }
             Payload::Reply { text } => {
                 let request = notes.last();
-                let is_reply = |piece: &&Said<'_>| !piece.is_request && request.is_none_or(|it| it.event < piece.event);
+                let is_reply =
+                    |piece: &&RequestOrReply<'_>| !piece.is_request && request.is_none_or(|it| it.event < piece.event);
                 let piece = pieces.last().filter(is_reply);
                 let server = request.and_then(|request| request.server).or(piece.and_then(|piece| piece.server));
-                notes.push(Said {
+                notes.push(RequestOrReply {
                     event,
                     is_request: false,
                     server,
@@ -71,22 +85,32 @@ pub(super) fn of<'a>(run: &'a Recording, line: &'a Line) -> Vec<Said<'a>> {
             Payload::Message(message) if record.kind != Kind::Drop => {
                 let (Some(segment), Some(text)) = (message.segment, excerpt(message)) else { continue };
                 let is_request = record.kind == Kind::Send;
-                let server = Some(&*run.nodes[if is_request { message.to } else { message.from }.node.index()]);
+                let peer = if is_request { message.to } else { message.from };
+                let server = Some(&*run.nodes[peer.node.index()]);
                 let position = (message.from, message.to, segment.seq);
                 let continues =
                     pieces.last().is_some_and(|last| (last.is_request, last.server) == (is_request, server));
-                if let Some(note) = notes.last_mut().filter(|note| is_request && note.is_request) {
-                    (note.segment, note.server) = (note.segment.or(Some(event)), note.server.or(server));
+                // The first segment that is sent after the note of a request carries that request.
+                if is_request
+                    && let Some(note) = notes.last_mut()
+                    && note.is_request
+                {
+                    note.segment = note.segment.or(Some(event));
+                    note.server = note.server.or(server);
                 }
-                // A retransmission says nothing new.
+                // Skip retransmissions.
                 if !seen.insert(position) {
                     continue;
                 }
                 match pieces.last_mut().filter(|_| continues) {
                     Some(last) => extend(&mut last.text, text),
-                    None => {
-                        pieces.push(Said { event, is_request, server, text: text.to_owned(), segment: Some(event) })
-                    }
+                    None => pieces.push(RequestOrReply {
+                        event,
+                        is_request,
+                        server,
+                        text: text.to_owned(),
+                        segment: Some(event),
+                    }),
                 }
             }
             _ => {}
@@ -95,8 +119,8 @@ pub(super) fn of<'a>(run: &'a Recording, line: &'a Line) -> Vec<Said<'a>> {
     if notes.is_empty() { pieces } else { notes }
 }
 
-/// Appends an excerpt to the one before it, unless that is cut off or long enough. A program may write a request in
-/// many small pieces.
+/// Appends a quoted excerpt to the previous one, since a program may write a request in many small pieces. Nothing is
+/// appended if the previous excerpt was truncated, and so does not end with a quote, or if it is long enough already.
 fn extend(text: &mut String, next: &str) {
     if text.len() < MAX_JOINED && text.ends_with('"') {
         text.pop();

@@ -1,4 +1,4 @@
-//! The words beside the arrows of the page.
+//! The labels beside the arrows that stand for TCP segments in the timeline of the HTML page.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ pub(super) fn of(run: &Recording) -> BTreeMap<u64, String> {
     if labels.is_empty() {
         return labels;
     }
-    // A client's note says more than the first bytes, which may be headers.
+    // Prefer the client's note of a request or reply to the segment's first bytes, which may be only headers.
     for said in run.report.history.iter().flatten().flat_map(|line| exchange::of(run, line)) {
         let noted = said.segment.filter(|_| said.is_note());
         if let Some(message) = noted.and_then(|segment| run.records[segment].message()) {
@@ -38,7 +38,7 @@ pub(super) fn of_segment(message: &Message) -> String {
     exchange::excerpt(message).and_then(readable).unwrap_or_else(length)
 }
 
-/// Both ends of a note: the first has the command, and the last mostly has the value.
+/// Shortens a note in the middle, because its beginning has the command, and its end usually has the value.
 fn of_note(note: &str) -> String {
     let chars: Vec<char> = note.replace("\\r", "").replace("\\n", " ").chars().collect();
     match chars.len().saturating_sub(MAX_LENGTH) {
@@ -47,12 +47,13 @@ fn of_note(note: &str) -> String {
     }
 }
 
-/// An excerpt without its quotes and line ends, and with one dot for each run of unprintable bytes. `None` if it has no
-/// word.
+/// Removes the quotes and line ends from an excerpt, and leaves one dot for each run of unprintable bytes. Returns
+/// `None` for binary data that contains no word.
 fn readable(excerpt: &str) -> Option<String> {
     let plain = excerpt.replace("\\r", " ").replace("\\n", " ").replace("\\\"", "\"").replace("\"…", "…");
     let plain = plain.strip_prefix('"')?;
     let mut chars: Vec<char> = plain.strip_suffix('"').unwrap_or(plain).chars().collect();
+    // The trace shows each unprintable byte as a dot.
     let is_binary = chars.windows(2).filter(|two| two == &['.', '.']).count() * 8 > chars.len();
     let has_word = chars.windows(4).any(|four| four.iter().all(char::is_ascii_alphabetic));
     chars.dedup_by(|next, last| next == last && matches!(last, ' ' | '.'));

@@ -17,12 +17,12 @@ const LANE: usize = 44;
 const TIMES: usize = 24;
 /// Height of a bar.
 const BAR: usize = 22;
-/// Width of a letter, about.
+/// The approximate width of a letter.
 const LETTER: usize = 7;
 /// The number of columns between two time labels.
 const LABELLED: usize = 4;
 
-/// Shows a time: as virtual time in a run, as a line in a file.
+/// Formats a time: as virtual time for a run, or as a line number for a history file.
 pub(crate) type Clock<'a> = &'a dyn Fn(u64) -> String;
 
 /// The [`Clock`] of a run.
@@ -130,7 +130,7 @@ fn table(explanation: &Explanation, clock: Clock<'_>) -> String {
         let place = step.place.map_or("no place".to_owned(), |place| place.to_string());
         let state = match &step.state {
             Some(state) => escaped(state),
-            None => escaped(&kept_out(step)),
+            None => escaped(&why_not_placed(step)),
         };
         let words = escaped(&words(step));
         let client = escaped(&step.client);
@@ -155,14 +155,15 @@ fn when(step: &Step, clock: Clock<'_>) -> String {
     format!("{} .. {ended}", clock(step.invoked_ns))
 }
 
-fn kept_out(step: &Step) -> String {
+/// Why an operation has no place in the linearization.
+fn why_not_placed(step: &Step) -> String {
     [step.why.as_deref(), step.needs.as_deref()].into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
 
 fn hover(step: &Step, clock: Clock<'_>) -> String {
     let what = match &step.state {
         Some(state) => format!("state after it: {state}"),
-        None => kept_out(step),
+        None => why_not_placed(step),
     };
     format!("{} {}\n{}\n{what}", step.client, words(step), when(step, clock))
 }

@@ -18,10 +18,10 @@ const MAX_LISTED: usize = 50;
 pub(super) struct Crash<'a> {
     pub node: &'a str,
     pub at_ns: u64,
-    /// The event that sums the losses up.
+    /// The event that summarises the losses. The events of the losses follow it directly.
     pub summary: usize,
-    /// The losses with their events; never empty. Files that were last written during the missed write come
-    /// first, and otherwise those that have lost most.
+    /// The losses with their events; never empty. Files that were last written during the missed write (see [`Damage`])
+    /// come first. Apart from that, the largest losses come first.
     pub losses: Vec<(usize, &'a Unsynced)>,
 }
 

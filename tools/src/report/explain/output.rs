@@ -9,7 +9,8 @@ use super::linearization::escaped;
 use crate::base::text;
 use crate::exec::recording::Recording;
 
-/// The page lists this many lines of each node, the last ones. Its filter finds all.
+/// The number of last lines that the page lists for each node. The earlier ones can be found with the page's event
+/// filter.
 const MAX_LINES: usize = 200;
 
 /// The events in which a node's programs print a line.
@@ -36,7 +37,8 @@ pub(super) fn html(run: &Recording) -> String {
         let count = text::count(lines.len() as u64, "line");
         write!(html, "<details><summary><b>{}</b>: {cut}{count}</summary><ol>", escaped(node)).ok();
         for (event, Record { at_ns, text, .. }) in last {
-            let (at, line) = (Stamp(*at_ns), escaped(&text::clipped(500, text)));
+            let at = Stamp(*at_ns);
+            let line = escaped(&text::clipped(500, text));
             write!(html, "<li data-event=\"{event}\"><time>{at}</time><span>{line}</span></li>").ok();
         }
         html += "</ol></details>";

@@ -1,4 +1,5 @@
-//! The run as the page's script reads it: columns in one JSON text, compressed. `page/run.js` unpacks them.
+//! Encodes a run for the script of the HTML page: as JSON with an array for each field of the events, compressed with
+//! gzip, in base64. `page/run.js` decodes it.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -19,7 +20,7 @@ use super::{exchange, labels, losses};
 use crate::base::text;
 use crate::exec::recording::Recording;
 
-/// The columns. The i-th element of each belongs to the i-th event.
+/// The data of the page. In the columns from `at` to `message`, the i-th element belongs to the i-th event.
 #[derive(Default, Serialize)]
 struct Packed<'a> {
     nodes: &'a [String],
@@ -34,14 +35,15 @@ struct Packed<'a> {
     losses: Vec<Caption>,
     /// Nanoseconds since the event before.
     at: Vec<u64>,
-    /// The place in `nodes`, or -1.
+    /// The index in `nodes`, or -1.
     node: Vec<i32>,
     kind: Vec<u8>,
-    /// The place in `strings`, or -1: messages have a content, and their losses have a reason here.
+    /// The index in `strings` of the event's text, or -1. The text of a message is in `messages`, so for a message this
+    /// is only the reason why it was lost.
     text: Vec<i64>,
-    /// The place in `strings` of the name of a protocol event, or -1.
+    /// The index in `strings` of the name of a protocol event, or -1.
     name: Vec<i64>,
-    /// The place in `messages`, from 1, or 0.
+    /// The index in `messages` plus 1, or 0 if the event has no message.
     message: Vec<usize>,
     /// For each event: the number of its causes, then the distance back to each cause.
     causes: Vec<u64>,
@@ -74,7 +76,7 @@ struct Messages {
     port: Vec<u16>,
     name: Vec<i64>,
     content: Vec<i64>,
-    /// The words beside its arrow, or -1 for a segment without data.
+    /// The index in `strings` of the label beside its arrow, or -1 for a segment without data.
     label: Vec<i64>,
 }
 
@@ -90,8 +92,9 @@ struct Op {
     blamed: bool,
     /// `lost` or `missed`, for a write that another operation does not reflect.
     fate: Option<&'static str>,
-    /// Its place in the longest legal order, and a moment at which it may have taken effect.
+    /// Its place in the longest legal order.
     place: Option<usize>,
+    /// A moment at which it may have taken effect.
     point: u64,
     /// Its invocation, or -1 if the page does not have it.
     event: i64,
@@ -105,6 +108,7 @@ struct Strings<'a> {
 }
 
 impl<'a> Strings<'a> {
+    /// Returns the index of a string, and adds the string if it is new.
     fn place(&mut self, text: &'a str) -> i64 {
         *self.places.entry(text).or_insert_with(|| {
             self.all.push(text);
@@ -115,7 +119,8 @@ impl<'a> Strings<'a> {
 
 /// Packs a run, as base64.
 pub(crate) fn pack(run: &Recording, opening: Option<&Opening>) -> std::io::Result<String> {
-    let (labels, damage) = (labels::of(run), Damage::of(run));
+    let labels = labels::of(run);
+    let damage = Damage::of(run);
     let mut strings = Strings::default();
     let mut packed = Packed {
         nodes: &run.nodes,

@@ -1,4 +1,4 @@
-//! The page: one HTML file that needs no other, and no network.
+//! Assembles the HTML page of a run. It is a single file, which needs neither other files nor the network.
 
 use std::fmt::Write;
 
@@ -19,7 +19,7 @@ const STYLE: &str = include_str!("page/style.css");
 const SCRIPTS: [&str; 3] =
     [include_str!("page/run.js"), include_str!("page/timeline.js"), include_str!("page/page.js")];
 
-/// A page keeps all of only this many events, the last ones, so that browsers stay responsive.
+/// The number of last events that a page has completely. The limit keeps browsers responsive.
 pub(crate) const MAX_EVENTS: usize = 400_000;
 
 /// Renders the page, with the `likelihood` chart if given. The same run gives the same bytes.
@@ -59,7 +59,7 @@ pub(crate) fn html(run: &Recording, likelihood: Option<String>) -> Result<String
 
 /// The page of a failing history in `file`: the picture of its violation, if there is one, and the verdict in words.
 /// A history has no events, so the page has no timeline.
-pub(crate) fn of_history(file: &str, said: &str, details: Option<&Details>, clock: Clock<'_>) -> String {
+pub(crate) fn of_history(file: &str, check_text: &str, details: Option<&Details>, clock: Clock<'_>) -> String {
     let (head, _) = PAGE.split_once("<section").expect("the panes follow the header");
     let values = [
         ("title", escaped(&format!("fail: {file}"))),
@@ -77,18 +77,19 @@ pub(crate) fn of_history(file: &str, said: &str, details: Option<&Details>, cloc
     format!(
         "{}{picture}<div class=\"pane\"><pre>{}</pre></div>\n</body>\n</html>\n",
         filled(head, &values),
-        escaped(said)
+        escaped(check_text)
     )
 }
 
-/// A template with `{{name}}` replaced, once, by values that may contain braces themselves.
+/// Replaces each `{{name}}` in a template by its value. The values are not searched again, so they may contain braces.
 fn filled(template: &str, values: &[(&str, String)]) -> String {
     let mut page = String::with_capacity(template.len() + values.iter().map(|(_, value)| value.len()).sum::<usize>());
     let mut rest = template;
     while let Some((before, after)) = rest.split_once("{{") {
         let (name, after) = after.split_once("}}").expect("a name ends");
         page += before;
-        page += &values.iter().find(|(known, _)| *known == name).expect("every name has a value").1;
+        let (_, value) = values.iter().find(|(known, _)| *known == name).expect("every name has a value");
+        page += value;
         rest = after;
     }
     page + rest
@@ -101,23 +102,23 @@ fn panes(run: &Recording, story: &Story, likelihood: Option<String>) -> (String,
     if run.failure().is_some() {
         parts.push(("Narrative", story.html()));
     }
-    let mut said = String::new();
+    let mut check_text = String::new();
     for failure in report.violations() {
         let at = Stamp(failure.at_ns);
         let signature = escaped(&failure.signature);
         let explanation = escaped(&failure.explanation);
-        write!(said, "<pre><b>{signature}</b> at {at}\n{explanation}</pre>").ok();
+        write!(check_text, "<pre><b>{signature}</b> at {at}\n{explanation}</pre>").ok();
         if !failure.subscriptions.is_empty() {
-            let heard = failure.subscriptions.join(",");
+            let event_names = failure.subscriptions.join(",");
             write!(
-                said,
-                "<p><button data-query=\"type:{heard}\">Show the events that this check observes</button></p>"
+                check_text,
+                "<p><button data-query=\"type:{event_names}\">Show the events that this check observes</button></p>"
             )
             .ok();
         }
     }
-    if !said.is_empty() {
-        parts.push(("Check", said));
+    if !check_text.is_empty() {
+        parts.push(("Check", check_text));
     }
     if let Some(explanation) = report.violations().find_map(|failure| failure.linearization()) {
         parts.push((
@@ -137,8 +138,11 @@ fn panes(run: &Recording, story: &Story, likelihood: Option<String>) -> (String,
         };
         parts.push(("Likelihood", likelihood.unwrap_or_else(hint)));
     }
-    parts.extend(Some(("Lost data", losses::html(run))).filter(|(_, lines)| !lines.is_empty()));
-    parts.extend(Some(("Output", output::html(run))).filter(|(_, lines)| !lines.is_empty()));
+    for (title, content) in [("Lost data", losses::html(run)), ("Output", output::html(run))] {
+        if !content.is_empty() {
+            parts.push((title, content));
+        }
+    }
     parts.push(("Faults and draws", about(run)));
 
     let mut tabs = String::new();
@@ -167,7 +171,8 @@ fn about(run: &Recording) -> String {
         writeln!(about, "  {}", escaped(line)).ok();
     }
     if run.dropped > 0 {
-        let (kept, all) = (run.records.len(), run.dropped + run.records.len());
+        let kept = run.records.len();
+        let all = run.dropped + kept;
         write!(
             about,
             "\nThis page contains {kept} of {all} events: the last ones, and the most important earlier ones. "

@@ -1,4 +1,5 @@
-//! The intervals of a run: faults, crashes, pauses and roles.
+//! Derives intervals from the events of a run: how long each fault lasted, and when a node was down, paused or in a
+//! role.
 
 use seedbed::trace::{Data, Down, Event, Fault, FaultClass, Payload};
 use serde::Serialize;
@@ -37,12 +38,12 @@ pub(crate) struct Span {
 }
 
 impl Span {
-    /// How long before or after the span a time is.
+    /// The distance from a time to the span, which is 0 if the time is within it.
     pub(crate) fn distance(&self, at_ns: u64) -> u64 {
         self.from.saturating_sub(at_ns).max(at_ns.saturating_sub(self.to))
     }
 
-    /// The fault of a span of that kind.
+    /// The fault, if this is a span of [`SpanKind::Fault`].
     pub(crate) fn fault<'a>(&self, run: &'a Recording) -> Option<&'a Fault> {
         match &run.records[self.event].payload {
             Payload::Fault(fault) if self.kind == SpanKind::Fault => Some(fault),
@@ -55,6 +56,7 @@ impl Span {
 pub(crate) fn of(run: &Recording) -> Vec<Span> {
     let end = run.report.virtual_ns;
     let mut spans: Vec<Span> = Vec::new();
+    // The indices of the spans that have not ended yet. A span lasts to the end of the run unless it is closed.
     let mut open: Vec<usize> = Vec::new();
     for (event, record) in run.records.iter().enumerate() {
         let node = record.node.as_deref().and_then(|name| run.node(name));

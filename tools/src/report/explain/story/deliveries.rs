@@ -1,4 +1,5 @@
-//! The rule for messages that were lost, that arrived twice, or that arrived out of their epoch.
+//! The rule for *disturbed* messages: those that were lost, arrived twice, or arrived late. A message also counts as
+//! late if its sender or receiver went down while it was under way.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,15 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedbed::trace::{Kind, Message};
 
 use super::facts::Facts;
-use super::groups::{Group, by_turns, lists, singly};
+use super::groups::{Group, group_by, interleave, singletons};
 use crate::report::explain::exchange;
 use crate::report::explain::spans::SpanKind;
 
-/// A message is late if it takes this many times as long as the median one. The jitter of a link stays below that.
-/// For a message that a fault was aimed at, twice as long is enough.
-const LATE: u64 = 20;
+/// A message is late if it takes this many times as long as the median message. The jitter of a link stays below that.
+const LATE_FACTOR: u64 = 20;
+/// The factor for a message that a fault was aimed at.
+const AIMED_LATE_FACTOR: u64 = 2;
 
-/// What has happened to a message, other than one prompt arrival. If it is neither late nor a duplicate, it was lost.
+/// What has happened to a disturbed message. If it is neither late nor a duplicate, it was lost.
 #[derive(Default)]
 pub(super) struct Fate {
     /// The event of the sending.
@@ -22,7 +24,7 @@ pub(super) struct Fate {
     /// Whether it took far longer than others, or one of its ends went down while it was under way.
     pub is_late: bool,
     pub is_duplicate: bool,
-    /// The span of the crash or the role with which one of its ends entered a new epoch.
+    /// The index of the span of a crash or a new role that began at its sender or receiver while it was under way.
     pub across: Option<usize>,
     /// How many later messages on its link arrived before it.
     pub overtaken_by: usize,
@@ -46,13 +48,15 @@ pub(super) fn fates(facts: &Facts<'_>) -> BTreeMap<usize, Fate> {
     let latency = |sent: usize, arrived: usize| records[arrived].at_ns - records[sent].at_ns;
     let mut latencies = Vec::from_iter(arrivals.iter().map(|(sent, arrived, _)| latency(*sent, *arrived)));
     latencies.sort_unstable();
-    let usual = latencies.get(latencies.len() / 2).copied().unwrap_or_default();
+    let median = latencies.get(latencies.len() / 2).copied().unwrap_or_default();
 
+    // The messages that each link has delivered so far, by the events of their sending.
     let mut links: BTreeMap<_, BTreeSet<usize>> = BTreeMap::new();
     for (sent, arrived, message) in arrivals {
         let delivered = links.entry((message.from.node, message.to.node)).or_default();
         let is_duplicate = !delivered.insert(sent);
-        let is_slow = latency(sent, arrived) > usual * if is_aimed_at(facts, sent, arrived) { 2 } else { LATE };
+        let factor = if is_aimed_at(facts, sent, arrived) { AIMED_LATE_FACTOR } else { LATE_FACTOR };
+        let is_slow = latency(sent, arrived) > median * factor;
         let across = new_epoch(facts, message, sent, arrived, is_slow);
         let is_late = is_slow || across.is_some();
         if is_late || is_duplicate {
@@ -63,8 +67,9 @@ pub(super) fn fates(facts: &Facts<'_>) -> BTreeMap<usize, Fate> {
     fates
 }
 
-/// The span in which an end of a message went down while the message was under way. For a slow message, a new role
-/// counts too. Prompt messages cross every election, so they say nothing.
+/// The span in which the sender or the receiver of a message went down while the message was under way. For a slow
+/// message, a new role counts too. It does not for a prompt message, since some of those are under way during every
+/// election.
 fn new_epoch(facts: &Facts<'_>, message: &Message, sent: usize, arrived: usize, is_slow: bool) -> Option<usize> {
     let [first, end] = [sent, arrived].map(|event| facts.spans.partition_point(|span| span.event < event));
     let ends = [message.from, message.to].map(|end| Some(end.node.index()));
@@ -72,10 +77,12 @@ fn new_epoch(facts: &Facts<'_>, message: &Message, sent: usize, arrived: usize, 
     last(SpanKind::Down).or_else(|| last(SpanKind::Role).filter(|_| is_slow))
 }
 
-/// The disturbed messages among the causes. A lost message is a cause by its absence, also for a sender that gets no
-/// reply. Those of one type with one fate share a sentence, which describes the one that is closest to the failure. The
-/// fates take turns, so that a partition does not hide a single late message. A message that a fault was aimed at comes
-/// first in any case.
+/// The disturbed messages that may have led to the failure. A lost message may matter to its receiver, and also to its
+/// sender, which gets no reply.
+///
+/// Messages that a fault was aimed at come first. Of the others, those of one type and with the same fate share a
+/// sentence, which describes the one closest to the failure. The fates are interleaved, so that the many losses of a
+/// partition do not displace a single late message.
 pub(super) fn disturbed(facts: &Facts<'_>) -> Vec<Group> {
     let records = &facts.run.records;
     let (aimed_at, mut events): (Vec<usize>, _) =
@@ -86,8 +93,9 @@ pub(super) fn disturbed(facts: &Facts<'_>) -> Vec<Group> {
         line.invoked_ns <= at_ns && line.ended_ns.is_none_or(|ended_ns| at_ns <= ended_ns)
     };
     events.retain(|&event| facts.nodes(event).iter().any(|node| facts.may_matter(node, event)));
-    // TCP repairs a loss or a delay, so it shows only in the operations of its time.
+    // TCP hides a loss or a delay from the application, except that it slows the operations that are under way.
     events.retain(|&event| message(event).segment.is_none() || facts.cited.iter().any(|&op| is_during(op, event)));
+
     events.sort_by_cached_key(|&event| {
         let is_of_write = facts.damage.as_ref().is_some_and(|damage| is_during(damage.nearest, event));
         let is_at_failure = facts.node.is_some_and(|node| facts.nodes(event).contains(&node));
@@ -95,9 +103,10 @@ pub(super) fn disturbed(facts: &Facts<'_>) -> Vec<Group> {
         Reverse((facts.subjects.are_in(record), is_of_write && record.kind == Kind::Drop, is_at_failure, event))
     });
     let fate = |event: usize| (records[event].kind, facts.fates[&event].is_late);
-    // All segments have one type, so their senders tell them apart.
-    let groups = lists(events, |&it| (fate(it), &message(it).name, message(it).segment.map(|_| message(it).from.node)));
-    [singly(aimed_at), by_turns(&lists(groups, |group| fate(group[0])), 4)].concat()
+    // All TCP segments have the same type, so they are grouped by sender too.
+    let groups =
+        group_by(events, |&it| (fate(it), &message(it).name, message(it).segment.map(|_| message(it).from.node)));
+    [singletons(aimed_at), interleave(&group_by(groups, |group| fate(group[0])), 4)].concat()
 }
 
 /// Whether a fault on this very message, or on its link and no other, began while the message was under way.

@@ -1,4 +1,4 @@
-//! What the rules of a story know about a failure.
+//! The facts about a failure that are computed once, and from which all rules of a story select their events.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,14 +13,15 @@ use crate::exec::recording::Recording;
 use crate::report::explain::damage::Damage;
 use crate::report::explain::spans::{self, Span, SpanKind};
 
-/// A failure in its run.
+/// A failure, and what its run shows about it. Events are indices into the run's records, and operations into
+/// `history`.
 pub(super) struct Facts<'a> {
     pub run: &'a Recording,
     pub failure: &'a Failure,
     pub history: &'a [Line],
     /// The index of the failure's event.
     pub at: usize,
-    /// The node on which the failure showed. A lack of progress shows on none.
+    /// The node on which the failure was detected. A liveness failure has none.
     pub node: Option<&'a str>,
     /// The nodes that have operations.
     pub clients: BTreeSet<&'a str>,
@@ -41,14 +42,16 @@ pub(super) struct Facts<'a> {
 impl<'a> Facts<'a> {
     /// `None` if the run has passed.
     pub(super) fn of(run: &'a Recording) -> Option<Facts<'a>> {
-        let (failure, at) = (run.failure()?, run.failed_at()?);
+        let failure = run.failure()?;
+        let at = run.failed_at()?;
         let history = run.report.history.as_deref().unwrap_or_default();
-        // A violation has no node, so the node comes from its cause.
+        // The record of a violation has no node, so follow its latest causes back to a record that has one.
         let mut origin =
             std::iter::successors(Some(at), |event| run.records[*event].causes.last().map(|it| *it as usize));
         let node = origin.find_map(|event| run.records[event].node.as_deref());
         let node = node.filter(|_| !failure.kind.is_liveness());
         let is_cause = run.causes_of(at);
+        // Without a failing node, any earlier event may be a cause.
         let causes = run.records[..=at].iter().enumerate().filter(|(event, _)| is_cause[*event] || node.is_none());
         let mut facts = Facts {
             run,
@@ -64,6 +67,7 @@ impl<'a> Facts<'a> {
             cited: Vec::new(),
             subjects: Subjects::default(),
         };
+        // Each of these may use the fields that are filled in before it.
         facts.fates = deliveries::fates(&facts);
         facts.cited = operations::cited(&facts);
         facts.subjects = Subjects::of(&facts);
@@ -101,7 +105,7 @@ impl<'a> Facts<'a> {
         record.message().map_or(Vec::from_iter(record.node.as_deref()), |it| vec![self.name(it.from), self.name(it.to)])
     }
 
-    /// Whether a record is of a node that has operations.
+    /// Whether a record belongs to a client, which is a node that has operations in the history.
     pub(super) fn is_of_client(&self, record: &Record) -> bool {
         record.node.as_deref().is_some_and(|node| self.clients.contains(node))
     }

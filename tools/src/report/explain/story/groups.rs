@@ -1,4 +1,5 @@
-//! Similar events, which share a sentence, and the order that gives each kind of event its turn.
+//! Helpers with which the rules group similar events into one sentence, and interleave different kinds of event so that
+//! a frequent kind does not displace the others.
 
 use std::collections::BTreeMap;
 
@@ -11,42 +12,46 @@ use super::values::content;
 pub(super) type Group = Vec<usize>;
 
 /// A group for each event.
-pub(super) fn singly(events: impl IntoIterator<Item = usize>) -> Vec<Group> {
+pub(super) fn singletons(events: impl IntoIterator<Item = usize>) -> Vec<Group> {
     events.into_iter().map(|event| vec![event]).collect()
 }
 
-/// Sorts items into lists by a key. The lists are in the order of their first items.
-pub(super) fn lists<T, K: Ord>(items: impl IntoIterator<Item = T>, key: impl Fn(&T) -> K) -> Vec<Vec<T>> {
-    let (mut places, mut lists) = (BTreeMap::new(), Vec::new());
+/// Groups items by a key. The groups are in the order of their first items.
+pub(super) fn group_by<T, K: Ord>(items: impl IntoIterator<Item = T>, key: impl Fn(&T) -> K) -> Vec<Vec<T>> {
+    let mut indices = BTreeMap::new();
+    let mut groups: Vec<Vec<T>> = Vec::new();
     for item in items {
-        let place = *places.entry(key(&item)).or_insert(lists.len());
-        lists.resize_with(lists.len().max(place + 1), Vec::new);
-        lists[place].push(item);
+        let index = *indices.entry(key(&item)).or_insert(groups.len());
+        if index == groups.len() {
+            groups.push(Vec::new());
+        }
+        groups[index].push(item);
     }
-    lists
+    groups
 }
 
-/// The first item of each list, then the second of each, and so on for that many turns.
-pub(super) fn by_turns<T: Clone>(lists: &[Vec<T>], turns: usize) -> Vec<T> {
+/// Takes the first item of each list, then the second of each, and so on, up to `turns` items of each.
+pub(super) fn interleave<T: Clone>(lists: &[Vec<T>], turns: usize) -> Vec<T> {
     (0..turns).flat_map(|turn| lists.iter().filter_map(move |list| list.get(turn).cloned())).collect()
 }
 
-/// Merges equal events, and lets the kinds of event take turns, so that heartbeats do not displace a rare message.
+/// Groups equal events, and interleaves the kinds of event, so that heartbeats do not displace a rare message. At most
+/// `turns` groups of each kind are returned.
 pub(super) fn varied(facts: &Facts<'_>, events: impl IntoIterator<Item = usize>, turns: usize) -> Vec<Group> {
     let records = &facts.run.records;
-    // What the failing node has done is not a repetition of what its peers have done, nor is a disturbed message one
-    // of an ordinary message.
+    // Events of the failing node are never grouped with those of its peers, nor disturbed messages with ordinary ones.
     let is_own = |record: &Record| record.node.as_deref() == facts.node;
     let place = |event: usize| (records[event].kind, is_own(&records[event]), facts.fates.contains_key(&event));
-    let groups = lists(events, |&event| (place(event), content(facts, &records[event])));
+    let groups = group_by(events, |&event| (place(event), content(facts, &records[event])));
     let kind = |record: &Record| match record.message() {
         Some(message) => (record.kind, false, message.name.clone()),
         None => (record.kind, is_own(record), shape(&record.text)),
     };
-    by_turns(&lists(groups, |group| kind(&records[group[0]])), turns)
+    interleave(&group_by(groups, |group| kind(&records[group[0]])), turns)
 }
 
-/// The words of a text that have no digit, which stay the same from one occurrence to the next.
+/// The *shape* of a text: its words that contain no digit. Occurrences of the same log message usually have the same
+/// shape.
 pub(super) fn shape(text: &str) -> String {
     let words = text.split(|c: char| !c.is_alphanumeric() && c != '-').filter(|word| !word.is_empty());
     words.filter(|word| !word.contains(char::is_numeric)).collect::<Vec<_>>().join(" ")

@@ -1,4 +1,5 @@
-//! What precedes the timeline of a story: the explanation of the check, and the damage in a few lines.
+//! The text that precedes the timeline of a story: the check's explanation, and a few lines that describe the missed
+//! write.
 
 use seedbed::history::{Ended, Line};
 
@@ -9,15 +10,16 @@ use super::{faults, operations, threads};
 use crate::base::text;
 use crate::report::explain::exchange;
 
-/// Lines of the check's explanation that are repeated.
+/// The maximum number of lines of the check's explanation that a story repeats.
 const MAX_EXPLANATION_LINES: usize = 9;
-/// Bytes of the line that says what a waiting client has tried. Its last error may quote a long reply.
+/// The maximum length of the line that says what a waiting client has tried. Its last error may quote a long reply.
 const MAX_ATTEMPTS_BYTES: usize = 200;
 
 /// The lines of the check's explanation that the story repeats.
 pub(super) fn explanation(facts: &Facts<'_>, precision: Precision) -> Vec<String> {
     let failure = facts.failure;
-    // Only the checkers of histories are known to print no times but those of the run.
+    // Times are shortened only in the explanation of a history checker. Other checks may print numbers that merely look
+    // like virtual times.
     let whole =
         if failure.details.is_some() { &precision.applied_to(&failure.explanation) } else { &failure.explanation };
     let mut lines: Vec<String> = whole.lines().map(str::to_owned).collect();
@@ -25,10 +27,13 @@ pub(super) fn explanation(facts: &Facts<'_>, precision: Precision) -> Vec<String
     let omitted = if have_servers_stalled {
         // The indented lines of the clients are followed by the stacks of all programs, which may be hundreds.
         let clients = lines.iter().skip(1).take_while(|line| line.starts_with(' ')).count();
-        lines[..=clients].iter_mut().for_each(|line| *line = text::clipped(MAX_ATTEMPTS_BYTES, line));
+        for line in &mut lines[..=clients] {
+            *line = text::clipped(MAX_ATTEMPTS_BYTES, line);
+        }
         1 + clients..lines.len()
     } else {
-        // The illegal operations of a history come last, after two lines of summary and the legal ones.
+        // A linearizability violation has two lines of summary, then the legal operations, and the illegal ones last.
+        // So its middle is omitted, whereas other explanations lose their end.
         let kept = if failure.linearization().is_some() { 2 } else { MAX_EXPLANATION_LINES };
         kept..kept + lines.len().saturating_sub(MAX_EXPLANATION_LINES)
     };
@@ -43,8 +48,9 @@ pub(super) fn explanation(facts: &Facts<'_>, precision: Precision) -> Vec<String
 /// The damage, and what the timeline leaves out.
 pub(super) fn of(facts: &Facts<'_>, precision: Precision) -> Vec<String> {
     let mut lines = damage(facts, precision);
-    if let more @ 1.. = facts.faults().count().saturating_sub(faults::MAX_FAULTS) {
-        let more = text::count(more as u64, "more fault");
+    let omitted_faults = facts.faults().count().saturating_sub(faults::MAX_FAULTS);
+    if omitted_faults > 0 {
+        let more = text::count(omitted_faults as u64, "more fault");
         lines.push(format!("This timeline omits {more}; `dst shrink` removes those that do not matter."));
     }
     let count = facts.run.report.preemptions.len();
@@ -58,7 +64,8 @@ pub(super) fn of(facts: &Facts<'_>, precision: Precision) -> Vec<String> {
 fn damage(facts: &Facts<'_>, precision: Precision) -> Vec<String> {
     let Some(damage) = &facts.damage else { return Vec::new() };
     let [write, by] = [damage.nearest, damage.by].map(|op| &facts.history[op]);
-    // A transaction may well miss a concurrent one. Only the whole cycle is wrong, which the check explains.
+    // A transaction may legally miss a concurrent one. Then only the cycle as a whole is wrong, and the check explains
+    // that.
     if facts.failure.cycle().is_some() && Some(by.invoked_ns) <= write.ended_ns {
         return Vec::new();
     }

@@ -1,7 +1,10 @@
-//! The story of a failure: the few events that explain it, in order, in sentences.
+//! The *story* of a failure, which the book calls its narrative: the few events that explain the failure, in order,
+//! each described by a sentence.
 //!
-//! A failure has thousands of causes. The same rules select among them for every system, from what the run has recorded
-//! and what the check has said. No rule knows a protocol, or the words of a server.
+//! A failure has thousands of causes. A *rule* is a function that proposes some of them, such as the faults or the lost
+//! messages, and `selection` fills the story from the rules in order of priority. The rules are the same for every
+//! system, and use only what the run has recorded and what the check has reported. None knows a protocol or the log
+//! messages of a particular server.
 //!
 //! | file | contents |
 //! |---|---|
@@ -74,7 +77,9 @@ impl Story {
 
         let texts = sentences.iter().map(|(_, sentence)| &*sentence.text);
         let mut notes = threads::goroutines(run, facts.at);
-        notes.extend(addresses::legend(run, texts).filter(|_| run.has_programs()));
+        if run.has_programs() {
+            notes.extend(addresses::legend(run, texts));
+        }
         if !report.declined.is_empty() {
             let declined: Vec<&str> = report.declined.iter().map(String::as_str).collect();
             notes.push(format!("programs made requests that the simulator declined: {}", declined.join(", ")));
@@ -113,7 +118,9 @@ impl Story {
             }
         }
         text += "\n";
-        self.notes.iter().for_each(|note| text += &format!("{note}\n"));
+        for note in &self.notes {
+            text += &format!("{note}\n");
+        }
         text + &format!("{}\n", self.end)
     }
 
@@ -123,7 +130,7 @@ impl Story {
         if !self.headline.is_empty() {
             html += &format!("<li class=\"head lost\">{}</li>", escaped(&self.headline.join(" ")));
         }
-        // The details have tabs of their own.
+        // Only the first lines of the explanation are shown here, since the page has other tabs for its details.
         for line in self.explanation.iter().take_while(|line| !line.starts_with([' ', '.'])) {
             html += &format!("<li class=\"head\">{}</li>", escaped(line));
         }

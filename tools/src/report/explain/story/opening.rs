@@ -1,4 +1,5 @@
-//! What the page shows when it opens.
+//! Chooses the time window and the nodes that the HTML page shows when it opens, so that the story's events are in
+//! view.
 
 use std::collections::BTreeSet;
 
@@ -30,7 +31,7 @@ impl Opening {
         let write = facts.damage.as_ref().and_then(|damage| operations::ends(facts, damage.nearest).pop());
         let damage = write.or_else(|| events.iter().copied().rfind(is_harm));
         let began = damage.map(|event| facts.fates.get(&event).map_or(event, |fate| fate.sent));
-        // A fault of several nodes, such as a partition, also names the bystanders.
+        // Only faults of a single node count, because one such as a partition also names nodes that are not involved.
         let targets = facts.faults().filter_map(|span| span.fault(facts.run)).filter(|it| it.nodes().count() == 1);
         let targets = targets.flat_map(|fault| fault.nodes());
         let nodes = events.iter().flat_map(|event| facts.nodes(*event)).chain(targets).chain(facts.node);

@@ -1,7 +1,7 @@
-//! The rules of a story, in the order in which they get room.
+//! Fills a story with events, by applying the rules in order of priority.
 //!
-//! Each rule offers groups of events, the most telling first. It has a limit of its own, so that it leaves room for the
-//! later rules.
+//! Each rule proposes groups of events, the most informative first. The number of groups that are taken from each rule
+//! is limited, which leaves room for the later rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ const MAX_SENTENCES: usize = 38;
 
 /// The events of the story, in order.
 pub(super) fn of(facts: &Facts<'_>) -> Vec<Group> {
-    let mut story = Selection { facts, groups: BTreeMap::new(), told: BTreeSet::new() };
+    let mut story = Selection { facts, groups: BTreeMap::new(), covered: BTreeSet::new() };
     story.add(1, [vec![facts.at]]);
     story.add(faults::MAX_FAULTS, faults::injected(facts));
     story.add(10, faults::actions(facts));
@@ -51,28 +51,37 @@ struct Selection<'f, 'a> {
     facts: &'f Facts<'a>,
     groups: BTreeMap<usize, Group>,
     /// The events that a sentence describes or counts.
-    told: BTreeSet<usize>,
+    covered: BTreeSet<usize>,
 }
 
 impl Selection<'_, '_> {
     /// Adds the first `most` groups that the story does not have yet.
     fn add(&mut self, most: usize, groups: impl IntoIterator<Item = Group>) {
-        let (facts, limit) = (self.facts, MAX_SENTENCES.min(self.groups.len() + most));
-        // One sentence tells both the sending of a message and its arrival or loss. A duplicate is another event.
+        let facts = self.facts;
+        let limit = MAX_SENTENCES.min(self.groups.len() + most);
+        // One sentence covers both the sending of a message and its arrival or loss, so these are identified by the
+        // event of the sending. The arrival of a duplicate counts as an event of its own.
         let origin = |event: usize| {
             let record = &facts.run.records[event];
             let is_duplicate = facts.fates.get(&event).is_some_and(|fate| fate.is_duplicate);
-            let is_end = matches!(record.kind, Kind::Recv | Kind::Drop) && !is_duplicate;
+            let is_arrival_or_loss = matches!(record.kind, Kind::Recv | Kind::Drop) && !is_duplicate;
             let mut causes = record.causes.iter().map(|cause| *cause as usize);
-            causes.find(|cause| is_end && facts.run.records[*cause].kind == Kind::Send).unwrap_or(event)
+            causes.find(|cause| is_arrival_or_loss && facts.run.records[*cause].kind == Kind::Send).unwrap_or(event)
         };
         for group in groups.into_iter().filter(|group| group[0] <= facts.at) {
-            let is_disturbed = facts.fates.contains_key(&group[0]);
-            if self.groups.len() < limit && (self.told.insert(origin(group[0])) || is_disturbed) {
-                // Disturbed messages differ in their contents, so another rule may want one of them.
-                self.told.extend(group.iter().filter(|_| !is_disturbed).map(|event| origin(*event)));
-                self.groups.entry(group[0]).or_insert(group);
+            if self.groups.len() >= limit {
+                break;
             }
+            let is_new = self.covered.insert(origin(group[0]));
+            let is_disturbed = facts.fates.contains_key(&group[0]);
+            if !is_new && !is_disturbed {
+                continue;
+            }
+            // The messages in a disturbed group differ in their contents, so another rule may still select one of them.
+            if !is_disturbed {
+                self.covered.extend(group.iter().map(|event| origin(*event)));
+            }
+            self.groups.entry(group[0]).or_insert(group);
         }
     }
 }

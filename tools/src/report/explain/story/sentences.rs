@@ -25,7 +25,8 @@ pub(super) struct Sentence {
 
 /// Describes the event of a group, and counts the similar ones.
 pub(super) fn of(facts: &Facts<'_>, group: &Group, precision: Precision) -> Sentence {
-    let (event, record) = (group[0], &facts.run.records[group[0]]);
+    let event = group[0];
+    let record = &facts.run.records[event];
     let op =
         facts.cited.iter().copied().find(|&op| record.kind == Kind::Op && operations::ends(facts, op).contains(&event));
     let damage = facts.damage.as_ref().filter(|damage| op == Some(damage.nearest) && !is_invocation(record));
@@ -35,7 +36,8 @@ pub(super) fn of(facts: &Facts<'_>, group: &Group, precision: Precision) -> Sent
     let text = if event == facts.at {
         format!("{}the check `{}` fails", of_op.map_or(String::new(), |text| text + "; "), facts.failure.signature)
     } else {
-        let text = of_op.or_else(|| said(facts, event)).unwrap_or_else(|| described(facts, event, precision));
+        let text =
+            of_op.or_else(|| request_or_reply(facts, event)).unwrap_or_else(|| described(facts, event, precision));
         text + &repetitions(facts, group, precision)
     };
     Sentence { event, text, is_loss }
@@ -52,7 +54,8 @@ fn described(facts: &Facts<'_>, event: usize, precision: Precision) -> String {
         (Payload::Fault(fault), _) => format!("fault: {}{lasts}", with_short_durations(&fault.description)),
         (Payload::Down(_), _) => format!("{node} is down{lasts}: {}", record.text),
         (Payload::Event(_), Some(role)) => {
-            // The causes do not follow the memory that the threads of a program share.
+            // This is not claimed for programs, because the recorded causes do not cover the memory that their threads
+            // share.
             let unaware = facts
                 .node
                 .filter(|_| !facts.may_matter(node, event) && !facts.run.has_programs())
@@ -86,7 +89,8 @@ fn is_invocation(record: &Record) -> bool {
 /// The invocation or the completion of an operation.
 fn operation(facts: &Facts<'_>, op: usize, record: &Record) -> String {
     let line = &facts.history[op];
-    let (client, input) = (&line.node, clipped(&line.input));
+    let client = &line.node;
+    let input = clipped(&line.input);
     if is_invocation(record) {
         let mut steps = facts.failure.linearization().into_iter().flat_map(|details| &details.operations);
         let is_blamed =
@@ -101,14 +105,18 @@ fn operation(facts: &Facts<'_>, op: usize, record: &Record) -> String {
 }
 
 /// A request or a reply of a cited operation over TCP, which may consist of several segments.
-fn said(facts: &Facts<'_>, event: usize) -> Option<String> {
+fn request_or_reply(facts: &Facts<'_>, event: usize) -> Option<String> {
     let mut all = facts.cited.iter().flat_map(|&op| exchange::of(facts.run, &facts.history[op]));
-    let said = all.find(|said| said.event == event && !facts.fates.contains_key(&event))?;
-    let (client, server, text) = (facts.run.records[event].node.as_deref()?, said.server?, clipped(&said.text));
-    Some(match said.is_request {
-        true if said.is_note() => format!("{client} sends `{text}` to {server}"),
-        true => format!("{client} sends {text} to {server}"),
-        false => format!("{server} answers {client}: {text}"),
+    let found = all.find(|it| it.event == event && !facts.fates.contains_key(&event))?;
+    let client = facts.run.records[event].node.as_deref()?;
+    let server = found.server?;
+    let text = clipped(&found.text);
+    Some(if !found.is_request {
+        format!("{server} answers {client}: {text}")
+    } else if found.is_note() {
+        format!("{client} sends `{text}` to {server}")
+    } else {
+        format!("{client} sends {text} to {server}")
     })
 }
 
@@ -128,7 +136,7 @@ fn delivery(facts: &Facts<'_>, event: usize, message: &Message) -> String {
     }
 }
 
-/// ` again, 2.18s after it was sent, behind 12 later messages; server-0 went down in between`
+/// ` again, 2.18s after it was sent, behind 12 later messages; in between, server-0 went down`
 fn circumstances(facts: &Facts<'_>, arrival: &Record, fate: &Fate) -> String {
     let mut text = if fate.is_duplicate { " again" } else { "" }.to_owned();
     if fate.is_late {

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use seedbed::trace::{Kind, Record};
 
 use super::facts::Facts;
-use super::groups::{Group, by_turns, lists, singly, varied};
+use super::groups::{Group, group_by, interleave, singletons, varied};
 use crate::report::explain::exchange;
 use crate::report::explain::spans::{Span, SpanKind};
 
@@ -17,8 +17,9 @@ pub(super) fn is_observed(facts: &Facts<'_>, record: &Record) -> bool {
     record.event().is_some_and(|event| facts.failure.subscriptions.contains(&&*event.name))
 }
 
-/// Whether a record is a message with data, or an event of a layer that the check observes. A system reports the events
-/// of its libraries too, such as `raft.applied` below `txn.decided`, and these say little about a failure above them.
+/// Whether a record is a *step*: a message with data, or an event of a layer that the check observes. The layer is the
+/// first part of the event's name. Events of lower layers, such as `raft.applied` below `txn.decided`, say little about
+/// a failure above them.
 pub(super) fn is_step(facts: &Facts<'_>, record: &Record) -> bool {
     let Some(event) = record.event() else {
         return record.kind != Kind::Drop && record.message().is_some_and(|message| !exchange::is_control(message));
@@ -32,7 +33,7 @@ pub(super) fn is_step(facts: &Facts<'_>, record: &Record) -> bool {
 /// The last events of each kind that the violated invariant has observed, those with a subject first.
 pub(super) fn observed(facts: &Facts<'_>) -> Vec<Group> {
     let mut events = Vec::from_iter(facts.events(|record| is_observed(facts, record) && is_step(facts, record)));
-    // The very last one has violated it.
+    // The latest event stays first, because it is the one that violated the invariant.
     if let [_, earlier @ ..] = &mut events[..] {
         earlier.sort_by_cached_key(|event| !facts.subjects.are_in(&facts.run.records[*event]));
     }
@@ -55,21 +56,22 @@ pub(super) fn chain(facts: &Facts<'_>) -> Vec<Group> {
 /// has reacted, even if the failure shows far from there.
 pub(super) fn reactions(facts: &Facts<'_>) -> Vec<Group> {
     let events = facts.events(|record| record.kind == Kind::Event && is_step(facts, record));
-    let mut by_name = lists(events, |&event| facts.run.records[event].event().map(|it| &it.name));
+    let mut by_name = group_by(events, |&event| facts.run.records[event].event().map(|it| &it.name));
     by_name.sort_by_key(Vec::len);
     let is_later = |event: &usize| facts.faults().any(|fault| fault.event < *event);
-    singly(by_name.iter().map(|events| events[0]).filter(is_later))
+    singletons(by_name.iter().map(|events| events[0]).filter(is_later))
 }
 
-/// The last steps of each kind on the failing node, and on the nodes that the explanation names. A lack of progress has
-/// no node, so it gets the last steps of the whole system, which repeat without progress.
+/// The last steps of each kind on the failing node, and on the nodes that the explanation names. A liveness failure has
+/// no node, so it gets the last steps of the whole system, which show what the system keeps repeating.
 pub(super) fn of_suspects(facts: &Facts<'_>) -> Vec<Group> {
     let Some(failing) = facts.node else {
         return varied(facts, facts.events(|record| record.kind != Kind::Send && is_step(facts, record)), 1);
     };
     let words = Vec::from_iter(facts.failure.explanation.split(|c: char| !c.is_alphanumeric() && c != '-'));
     let named = facts.run.nodes.iter().map(String::as_str).filter(|node| *node != failing && words.contains(node));
-    // If a client's result is wrong, its operations are told already, and the suspect is the server that has answered.
+    // If a client has got a wrong result, the story has its operations already, and the suspect is the server that
+    // answered.
     let nodes = match facts.cited.first().filter(|_| facts.failure.details.is_some()) {
         Some(&op) => Vec::from_iter(exchange::server(facts.run, &facts.history[op])),
         None => [failing].into_iter().chain(named).collect(),
@@ -81,7 +83,7 @@ pub(super) fn of_suspects(facts: &Facts<'_>) -> Vec<Group> {
         let steps = steps.filter(|(age, event)| *age < RECENT || is_state(*event));
         varied(facts, steps.map(|(_, event)| event), 2)
     };
-    by_turns(&Vec::from_iter(nodes.iter().map(steps)), RECENT)
+    interleave(&Vec::from_iter(nodes.iter().map(steps)), RECENT)
 }
 
 /// The roles of the nodes that the story mentions, those nearest to the damage first, and then those of the nodes that
@@ -91,5 +93,5 @@ pub(super) fn roles(facts: &Facts<'_>, mentions: impl Fn(&str) -> usize) -> Vec<
     let mut roles = Vec::from_iter(facts.spans.iter().filter(|span| span.kind == SpanKind::Role && mentions(span) > 0));
     roles.dedup_by(|next, last| (next.node, &next.text) == (last.node, &last.text));
     roles.sort_by_cached_key(|role| (role.distance(facts.damaged_ns()), Reverse(mentions(role))));
-    singly(roles.iter().map(|role| role.event))
+    singletons(roles.iter().map(|role| role.event))
 }

@@ -1,11 +1,12 @@
-//! The rules for the events that touched the key, the file or the term that a failure is about.
+//! The *subjects* of a failure are the keys, files and numbers that it is about, such as the key of a stale read or the
+//! term that has two leaders. This module finds them, and has the rules for the events that mention them.
 
 use std::collections::BTreeSet;
 
 use seedbed::trace::{Data, Kind, Payload, Record};
 
 use super::facts::Facts;
-use super::groups::{Group, by_turns, singly, varied};
+use super::groups::{Group, interleave, singletons, varied};
 use super::steps::{is_observed, is_step};
 use super::values::walk;
 
@@ -21,9 +22,10 @@ pub(super) struct Subjects<'a> {
 }
 
 impl<'a> Subjects<'a> {
-    /// The keys of the cited operations, the files that the explanation names, and what it quotes from the last
-    /// observed event that it quotes at all, or else from the failing node's last message. All strings of that event
-    /// count.
+    /// Collects the keys of the cited operations, the files that the explanation names, and the values that it quotes.
+    /// These values come from the latest observed event of which the explanation quotes anything, or else from the last
+    /// message that the failing node received. All strings of that event or message become subjects, even those that
+    /// are not quoted.
     pub(super) fn of(facts: &Facts<'a>) -> Subjects<'a> {
         let (records, explanation) = (&facts.run.records, &facts.failure.explanation);
         let keys = facts.cited.iter().filter_map(|&op| facts.history[op].key.as_ref()?.as_str());
@@ -35,10 +37,15 @@ impl<'a> Subjects<'a> {
 
         let observed = facts.events(|record| is_observed(facts, record));
         let message = facts.events(|record| record.kind == Kind::Recv && record.node.as_deref() == facts.node).take(1);
-        // A checker of histories quotes results, whose numbers are not those of the servers.
+        // A history checker quotes the results of operations, whose numbers are unrelated to those in the servers'
+        // events.
         if facts.failure.details.is_none() {
-            let mut sources = observed.chain(message).filter_map(|event| data(&records[event]));
-            sources.find(|data| subjects.add_quoted(data, explanation, &words));
+            for data in observed.chain(message).filter_map(|event| data(&records[event])) {
+                let is_quoted = subjects.add_quoted(data, explanation, &words);
+                if is_quoted {
+                    break;
+                }
+            }
         }
         subjects.strings.remove("");
         subjects
@@ -59,11 +66,15 @@ impl<'a> Subjects<'a> {
                 _ => {}
             }
         }
-        // Beside an identifier, the quoted numbers are only its parts.
-        self.numbers.retain(|_| self.identifiers.is_empty());
+        // If an identifier is quoted, the numbers that were found are merely its parts.
+        if !self.identifiers.is_empty() {
+            self.numbers.clear();
+        }
         let is_quoted =
             strings.iter().any(|text| words.contains(text)) || self.identifiers.len() + self.numbers.len() > 0;
-        self.strings.extend(strings.into_iter().filter(|_| is_quoted));
+        if is_quoted {
+            self.strings.extend(strings);
+        }
         is_quoted
     }
 
@@ -86,17 +97,17 @@ fn data(record: &Record) -> Option<&Data> {
     record.event().map(|event| &event.data).or_else(|| record.message()?.data.as_deref())
 }
 
-/// The events and the arrivals of messages that have a subject in them, by turns.
+/// The events and the arrivals of messages that mention a subject, interleaved.
 pub(super) fn touching(facts: &Facts<'_>) -> Vec<Group> {
     let of_kind = |kind: Kind| {
         let events = facts.events(|it| it.kind == kind && is_step(facts, it) && facts.subjects.are_in(it));
         varied(facts, events, 3)
     };
-    by_turns(&[of_kind(Kind::Event), of_kind(Kind::Recv)], 12)
+    interleave(&[of_kind(Kind::Event), of_kind(Kind::Recv)], 12)
 }
 
-/// The operations of disks on the files among the subjects, and what the same disk has done last. A sync may be missing
-/// among them.
+/// The disk operations on the files that are subjects, and the last operations of the same disk. They let the reader
+/// see whether a sync is missing.
 pub(super) fn files(facts: &Facts<'_>) -> Vec<Group> {
     let is_operation = |record: &Record| record.kind == Kind::Disk && record.payload == Payload::None;
     let paths = Vec::from_iter(facts.subjects.strings.iter().filter(|text| text.contains('/')));
@@ -104,5 +115,5 @@ pub(super) fn files(facts: &Facts<'_>) -> Vec<Group> {
     let on_files = varied(facts, on_files, 1);
     let Some(node) = on_files.first().map(|group| &facts.run.records[group[0]].node) else { return Vec::new() };
     let last = facts.events(|record| is_operation(record) && record.node == *node).take(3);
-    [on_files, singly(last)].concat()
+    [on_files, singletons(last)].concat()
 }

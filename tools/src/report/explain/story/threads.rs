@@ -1,47 +1,53 @@
-//! The threads' side of a story: the preemptions that can reveal a race, and the goroutines at a failure.
+//! The parts of a story that concern threads: the preemptions that may have revealed a race, and the stacks of the
+//! goroutines at the failure.
 
 use seedbed::trace::{Goroutines, Payload, Preemption, Record};
 
 use super::facts::Facts;
-use super::groups::{Group, singly};
+use super::groups::{Group, singletons};
 use crate::base::text::{self, count};
 use crate::exec::recording::Recording;
 
-/// A run with at most this many preemptions at sites has all of them told. A shrunk run has so few.
+/// If a run has at most this many preemptions at sites, as a shrunk run does, the story includes all of them.
 pub(super) const FEW: usize = 8;
 
-/// The number of preemptions that are told of any other run.
+/// The number of preemptions that the story of any other run includes.
 const LONGEST: usize = 3;
 
 /// The most stacks of goroutines, and the most frames of each. The trace and the page have all of them.
 const MAX_STACKS: usize = 12;
 const MAX_FRAMES: usize = 8;
 
-/// All preemptions if they are few. Otherwise the longest ones since the damage in the servers' own code, which is the
-/// code that has source lines; without servers, as in a test, the clients count. If the run has faults, none of these
-/// are told, because the faults are the likelier cause.
+/// Selects all preemptions if there are [few](FEW). Otherwise it selects the longest ones since the first cited
+/// operation that are in a server's own code, which is the code that has source lines. In a run without servers, such
+/// as a test, those of the clients count. If a run with many preemptions also has faults, none is selected, because the
+/// faults are the likelier cause.
 pub(super) fn preemptions(facts: &Facts<'_>) -> Vec<Group> {
     let (run, clients) = (facts.run, &facts.clients);
     let has_servers = run.nodes.len() > clients.len();
     let are_few = (1..=FEW).contains(&run.report.preemptions.len());
     // A Go test goes on after its first failure, but nothing that follows can have caused that.
     let goroutines = last_goroutines(run, facts.at);
-    let end = goroutines.first().filter(|_| builtin::is_test_failure(&facts.failure.kind)).map_or(facts.at, |it| it.0);
+    let end = match goroutines.first() {
+        Some((event, _)) if builtin::is_test_failure(&facts.failure.kind) => *event,
+        _ => facts.at,
+    };
     let records = &run.records[..end];
     if !are_few && records.iter().any(|record| matches!(record.payload, Payload::Fault(_))) {
         return Vec::new();
     }
+
     let began = facts.cited.iter().map(|&op| facts.history[op].invoked_ns).min().unwrap_or(facts.failure.at_ns);
-    let mut told = Vec::new();
+    let mut selected = Vec::new();
     for (event, record) in records.iter().enumerate() {
         let (Payload::Preemption(preemption), Some(node)) = (&record.payload, &record.node) else { continue };
         let is_suspect = record.at_ns >= began && !(has_servers && clients.contains(&**node));
-        if are_few || is_suspect && preemption.place.is_some() {
-            told.push((preemption.away_ns, event));
+        if are_few || (is_suspect && preemption.place.is_some()) {
+            selected.push((preemption.away_ns, event));
         }
     }
-    told.sort_unstable();
-    singly(told.into_iter().rev().take(if are_few { FEW } else { LONGEST }).map(|(_, event)| event))
+    selected.sort_unstable();
+    singletons(selected.into_iter().rev().take(if are_few { FEW } else { LONGEST }).map(|(_, event)| event))
 }
 
 /// Describes a preemption.
@@ -74,7 +80,8 @@ pub(super) fn goroutines(run: &Recording, failed_at: usize) -> Vec<String> {
         lines.push(format!("  {}", goroutines.title()));
         lines.extend(goroutines.lines().iter().take(MAX_FRAMES).map(|frame| format!("    {frame}")));
     }
-    if let more @ 1.. = last.len().saturating_sub(MAX_STACKS) {
+    if last.len() > MAX_STACKS {
+        let more = last.len() - MAX_STACKS;
         lines.push(format!("  ... {}: see `dst replay --trace`", count(more as u64, "more stack")));
     }
     lines.push(String::new());

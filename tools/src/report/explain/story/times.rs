@@ -31,8 +31,8 @@ impl Precision {
     }
 }
 
-/// A text with its long durations rounded: `-2635s` for `-2635425509884ns`. The description of a fault is exact,
-/// because it enters the digest, and the trace has its arguments in no other form.
+/// Rounds the long durations in a text: `-2635s` for `-2635425509884ns`. This has to be done on the text, because the
+/// trace has the arguments of a fault only in its description, which must be exact since it enters the digest.
 pub(crate) fn with_short_durations(text: &str) -> String {
     static DURATION: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\b(\d{4,})(ns|us|ms)\b").expect("it is valid"));
     let shortened = |found: &Captures<'_>| {

@@ -32,14 +32,15 @@ pub(super) fn content(facts: &Facts<'_>, record: &Record) -> String {
     record.message().map_or_else(|| record.text.clone(), |message| of_message(facts, message))
 }
 
-/// The value that a message is named after, and the numbers of its envelope: `AppendEntries { .. } (term 3)`.
+/// Formats the value that a message is named after, followed by the numeric fields of the values that enclose it:
+/// `AppendEntries { .. } (term 3)`.
 fn of_message(facts: &Facts<'_>, message: &Message) -> String {
     let values = message.data.as_deref().map(walk).unwrap_or_default();
     let Some(place) = values.iter().position(|(_, value)| value.name() == Some(&message.name)) else {
         return message.content.clone();
     };
     let mut body = values[place].1.clone();
-    // The names of the outermost fields are worth their room.
+    // Only the values within the body are abridged, so that its own fields keep their names.
     if body.to_string().len() > ABRIDGED_CHARS
         && let Data::Named(named) = &mut body
     {
@@ -57,7 +58,9 @@ fn of_message(facts: &Facts<'_>, message: &Message) -> String {
     format!("{body}{}", String::from_iter(envelope))
 }
 
-/// Drops the names of a struct's fields, and the elements of a list other than those with a subject or else the first.
+/// Shortens one value. A duration is rounded, a struct loses the names of its fields, a long string is truncated, and
+/// wrappers are removed. A list of compound values keeps the elements that mention a subject, or else its first
+/// element.
 fn abridge(facts: &Facts<'_>, value: &mut Data) {
     if let (Some(Data::Unsigned(secs)), Some(Data::Unsigned(nanos))) = (value.field("secs"), value.field("nanos")) {
         *value = Data::Verbatim(text::short(secs.saturating_mul(1_000_000_000).saturating_add(*nanos)));
@@ -69,14 +72,19 @@ fn abridge(facts: &Facts<'_>, value: &mut Data) {
             }
         }
         Data::Str(long) => *long = text::clipped(40, long),
-
         Data::Encoded(description) => *value = Data::clone(&description.data),
         Data::Option(Some(inner)) => *value = Data::clone(inner),
         Data::List(items) if items.len() > 1 && !items[0].parts().is_empty() => {
-            let (count, first) = (items.len(), items[0].clone());
+            let count = items.len();
+            let first = items[0].clone();
             items.retain(|item| facts.subjects.are_within(item));
-            items.extend(items.is_empty().then_some(first));
-            items.extend((items.len() < count).then(|| Data::Verbatim(format!("{} more", count - items.len()))));
+            if items.is_empty() {
+                items.push(first);
+            }
+            let omitted = count - items.len();
+            if omitted > 0 {
+                items.push(Data::Verbatim(format!("{omitted} more")));
+            }
         }
         _ => {}
     }
