@@ -1,7 +1,8 @@
-//! A run whose trace, history, report, page and frozen scenario are written to files.
+//! Repeats a run, and writes its trace, history, report, HTML page and frozen scenario to a directory. These files make
+//! up most of a bundle; `sweep::bundles` adds the others.
 
 use std::fs::{self, File};
-use std::io::{BufWriter, Write};
+use std::io::{self, BufWriter, Write};
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -24,8 +25,15 @@ pub(crate) const PAGE: &str = "run.html";
 /// The smallest scenario with the same failure.
 pub(crate) const MINIMAL: &str = "minimal.toml";
 
-/// A file that only runs have whose failure is known in detail.
+/// The linearizability violation as JSON. Only a run that has one gets this file.
 pub(crate) const DETAILS: &str = "linearization.json";
+
+/// The file `trace.txt`, which is written during the run.
+struct TraceFile {
+    file: BufWriter<File>,
+    /// The first write error. A listener cannot fail, so the error is reported after the run.
+    error: Option<io::Error>,
+}
 
 /// Makes the run, and writes its files to a directory.
 ///
@@ -35,26 +43,32 @@ pub(crate) const DETAILS: &str = "linearization.json";
 pub(crate) fn write(task: &Task<'_>, seed: u64, directory: &Path) -> Result<Report> {
     let names = recording::nodes(task.system, &task.plan(seed)?)?;
     let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
-    let trace = Arc::new(Mutex::new((BufWriter::new(File::create(directory.join("trace.txt"))?), Ok(()))));
+
+    let file = BufWriter::new(File::create(directory.join("trace.txt"))?);
+    let trace = Arc::new(Mutex::new(TraceFile { file, error: None }));
     let sink = trace.clone();
     let listener = move |record: &Record| {
-        let (file, written) = &mut *sink.lock().unwrap_or_else(PoisonError::into_inner);
-        if written.is_ok() && is_shown(record.kind) {
-            *written = write!(file, "{}", strip_str(&run::trace_line(record, width)));
+        let TraceFile { file, error } = &mut *sink.lock().unwrap_or_else(PoisonError::into_inner);
+        if error.is_none() && is_shown(record.kind) {
+            *error = write!(file, "{}", strip_str(&run::trace_line(record, width))).err();
         }
     };
     let last = Some(explain::page::MAX_EVENTS);
     let wanted = RecordOptions { frozen: true, last, listener: Some(Box::new(listener)), ..RecordOptions::default() };
     let run = Recording::make(task, seed, wanted)?;
     let mut trace = trace.lock().unwrap_or_else(PoisonError::into_inner);
-    std::mem::replace(&mut trace.1, Ok(()))?;
-    trace.0.flush()?;
+    if let Some(error) = trace.error.take() {
+        return Err(error.into());
+    }
+    trace.file.flush()?;
+
     let mut history = BufWriter::new(File::create(directory.join("history.jsonl"))?);
     for line in run.report.history.iter().flatten() {
         serde_json::to_writer(&mut history, line)?;
         writeln!(history)?;
     }
     history.flush()?;
+
     fs::write(directory.join("frozen.toml"), run.report.frozen.as_deref().unwrap_or_default())?;
     fs::write(directory.join(PAGE), Kind::Page.marked(explain::page::html(&run, None)?))?;
     if let Some(details) = run::details(&run.report) {
@@ -62,7 +76,9 @@ pub(crate) fn write(task: &Task<'_>, seed: u64, directory: &Path) -> Result<Repo
     }
     let object = run::object(&run.report, &task.planted);
     fs::write(directory.join("report.json"), serde_json::to_string_pretty(&object)? + "\n")?;
+
     let mut report = run.report;
-    (report.history, report.frozen) = (None, None);
+    report.history = None;
+    report.frozen = None;
     Ok(report)
 }

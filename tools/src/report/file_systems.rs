@@ -1,10 +1,12 @@
-//! The file systems on which a failure still occurs, in words.
+//! Describes on which other file systems a failure that needs a power loss still occurs. The reruns that determine this
+//! are made by `analysis::file_systems`.
 
 use crate::analysis::file_systems::{FileSystems, Reruns};
 use crate::base::text::count;
 
-/// With fewer failures under the run's own model, chance explains that another model has none: e^-3 is 5 %.
-const ENOUGH: u64 = 3;
+/// The number of failures on the run's own file system from which their absence on another one is significant. If three
+/// failures are expected, the probability of seeing none by chance is about e^-3, or 5 %.
+const SIGNIFICANT_FAILURES: u64 = 3;
 
 /// The paragraph for a failure that does not depend on the files that the narrative lists as lost.
 pub(crate) const LOSS_IS_IRRELEVANT: &str = "
@@ -23,16 +25,16 @@ pub(crate) fn lines(FileSystems { runs, seeds, own, others }: &FileSystems) -> V
     if !unseen.is_empty() {
         let each = if unseen.len() > 1 { " each" } else { "" };
         let name = own.model.name();
-        let worth = if unseen.iter().all(|it| it.complete == *runs) {
+        let evidence = if unseen.iter().all(|it| it.complete == *runs) {
             ", with all crash states".to_owned()
-        } else if own.failed >= ENOUGH {
+        } else if own.failed >= SIGNIFICANT_FAILURES {
             format!("; {} on {name}", own.failed)
         } else {
             format!(", which is weak evidence: only {} on {name}", own.failed)
         };
-        // Only this run was repeated, so the text must not say that the other file systems are free of the bug.
+        // Name the number of seeds, because a few reruns cannot show that a file system is free of the bug.
         let scope = if *seeds == 1 { "this one seed".to_owned() } else { count(*seeds, "seed") };
-        parts.push(format!("not seen on {} with {scope} ({}{each}{worth})", list(&unseen), count(*runs, "run")));
+        parts.push(format!("not seen on {} with {scope} ({}{each}{evidence})", list(&unseen), count(*runs, "run")));
     }
     let otherwise: Vec<&Reruns> = unseen.into_iter().filter(|it| it.failed_otherwise > 0).collect();
     if !otherwise.is_empty() {

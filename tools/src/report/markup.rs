@@ -1,14 +1,17 @@
-//! Text within Markdown, whose markup it cannot end, and a page of Markdown of bounded size.
+//! Helpers for Markdown reports: code spans and code blocks that no text can break out of, and a page whose size is
+//! limited.
 
 use crate::base::{escape, text};
 
 /// The most bytes of a text that a span shows.
 const SPAN_BYTES: usize = 500;
 
-/// The most backticks in a row. GitHub's parser knows no span with more than 80, and ends any block at 255.
+/// The maximum length of a run of backticks. GitHub's parser recognises no code span whose delimiter has more than 80,
+/// and ends any code block at 255.
 const MAX_BACKTICKS: usize = 16;
 
-/// The most bytes of the items of one section. The longest bug fits, with all its characters escaped.
+/// The maximum size of the items of one section. The longest description of a bug fits, even if all its characters are
+/// escaped.
 const SECTION_BYTES: usize = 40 << 10;
 
 /// No item is added beyond this size. Headings may follow.
@@ -47,22 +50,23 @@ impl Page {
     }
 }
 
-/// Text that is shown as it is, on one line. Long text is cut.
+/// Formats a text as a code span on one line. A long text is truncated.
 pub(crate) fn code(text: &str) -> String {
     let (text, fence) = fenced(&text::clipped(SPAN_BYTES, text).replace('\n', " "), 1);
     let space = if text.is_empty() || text.starts_with('`') || text.ends_with('`') { " " } else { "" };
     format!("{fence}{space}{text}{space}{fence}")
 }
 
-/// Text that is shown as it is, on lines of its own.
+/// Formats a text as a fenced code block.
 pub(crate) fn block(language: &str, text: &str) -> String {
     let (text, fence) = fenced(text, 3);
     format!("{fence}{language}\n{}\n{fence}\n", text.trim_end())
 }
 
-/// The escaped text, and a fence of more backticks than it has anywhere in a row.
+/// Returns the escaped text, and a fence of at least `least` backticks that is longer than any run of backticks in it.
 fn fenced(text: &str, least: usize) -> (String, String) {
     let row = "`".repeat(MAX_BACKTICKS);
+    // Break up longer runs by escaping every 16th backtick.
     let text = escape::for_file(text).replace(&row, &format!(r"{}\u0060", &row[1..]));
     let longest = text.split(|c| c != '`').map(str::len).max().unwrap_or(0);
     (text, "`".repeat(least.max(longest + 1)))

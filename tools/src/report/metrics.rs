@@ -4,7 +4,7 @@ use crate::analysis::metrics::{Balance, Consistency, Figures, Percentiles, Recov
 use crate::base::text::{count, short};
 
 impl<T> Percentiles<T> {
-    /// As text, in columns; `-` where there is nothing to measure.
+    /// The four percentiles as text, or `-` for each if there are no samples.
     fn cells(&self, text: impl Fn(&T) -> String) -> [String; 4] {
         if self.count == 0 {
             return std::array::from_fn(|_| "-".to_owned());
@@ -56,11 +56,11 @@ impl Figures {
             }
             lines.push(line);
         }
-        lines.extend(self.balance_lines().map(|[mut spread, variation]| {
+        if let Some([mut spread, variation]) = self.balance_lines() {
             let [_, _, p99, _] = variation.cells;
             spread.of += &format!("; variation p99 {p99}");
-            spread
-        }));
+            lines.push(spread);
+        }
         lines.extend(self.share_lines());
         lines
     }

@@ -1,4 +1,5 @@
-//! The partial output of a run that ends or hangs its process: the trace, and the history if a check was the cause.
+//! Saves what can be saved of a run that crashes or hangs its process: the trace up to that point, and the history if
+//! the process ends during a check.
 
 use std::fs::File;
 use std::io::{self, BufWriter, LineWriter, Write};
@@ -14,8 +15,10 @@ use crate::exec::recording::{self, is_shown};
 use crate::exec::worker::task::{self, Task};
 use crate::report::run;
 
-/// The files that may be left.
-pub(crate) const FILES: [&str; 2] = ["trace.txt", "history.jsonl"];
+/// The files that such a run may leave.
+pub(crate) const FILES: [&str; 2] = [TRACE, HISTORY];
+const TRACE: &str = "trace.txt";
+const HISTORY: &str = "history.jsonl";
 
 /// Makes a run that is not expected to return, and streams its trace to a directory.
 ///
@@ -26,14 +29,16 @@ pub(crate) fn write(task: &Task<'_>, seed: u64, directory: &Path) -> Result<()> 
     let names = recording::nodes(task.system, &task.plan(seed)?)?;
     let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
     // Each line is flushed at once. Write errors are ignored, because the process will not survive to report them.
-    let mut trace = LineWriter::new(File::create(directory.join(FILES[0]))?);
+    let mut trace = LineWriter::new(File::create(directory.join(TRACE))?);
     let recorder = Recorder::new(Box::new(move |record: Record| {
         if is_shown(record.kind) {
             let _ = write!(trace, "{}", strip_str(&run::trace_line(&record, width)));
         }
     }));
-    let path = directory.join(FILES[1]);
-    let sink = move |lines: Vec<Line>| drop(write_history(&path, &lines));
+    let path = directory.join(HISTORY);
+    let sink = move |lines: Vec<Line>| {
+        let _ = write_history(&path, &lines);
+    };
     let options = RunOptions { recorder: Some(recorder), on_history: Some(Box::new(sink)), ..RunOptions::default() };
     task::run(task, seed, options);
     Ok(())

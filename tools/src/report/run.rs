@@ -39,7 +39,8 @@ fn row(title: &str, value: &str) -> String {
     format!("{}  {value}\n", format!("{title:<8}").bold())
 }
 
-/// A swarm can inject hundreds of faults, which would push the verdict off the screen.
+/// The number of faults that are listed without `--verbose`. A swarm can inject hundreds, which would push the verdict
+/// off the screen.
 const MAX_FAULTS: usize = 25;
 
 /// The faults, the verdict, the metrics and the digest. Unless it is `verbose`, it lists only the first faults.
@@ -50,8 +51,8 @@ pub(crate) fn ending(report: &Report, verbose: bool) -> String {
     } else {
         text += &format!("{}\n", "faults".bold());
     }
-    let (listed, omitted) =
-        report.faults.split_at(report.faults.len().min(if verbose { usize::MAX } else { MAX_FAULTS }));
+    let limit = if verbose { usize::MAX } else { MAX_FAULTS };
+    let (listed, omitted) = report.faults.split_at(report.faults.len().min(limit));
     for fault in listed {
         text += &format!("  {fault}\n");
     }
@@ -64,15 +65,19 @@ pub(crate) fn ending(report: &Report, verbose: bool) -> String {
     for skipped in &report.skipped_faults {
         text += &format!("  {skipped}\n");
     }
+
     for warning in &report.warnings {
         text += &format!("\n{} {warning}\n", "warning:".yellow().bold());
     }
     if let Some(states) = CrashStates::of([(&report.counters, 1)]) {
         text += &format!("\n{states}\n");
     }
-    if let total @ 1.. = report.unmatched_replies.values().sum() {
-        text += &format!("\n{}", unmatched::text(total, report.unmatched_replies.iter(), false));
+    let unmatched_total: u64 = report.unmatched_replies.values().sum();
+    if unmatched_total > 0 {
+        let lists_all_shapes = false;
+        text += &format!("\n{}", unmatched::text(unmatched_total, report.unmatched_replies.iter(), lists_all_shapes));
     }
+
     for known in &report.known {
         text += &format!("\n{} {} at {}\n", "known".yellow().bold(), known.signature, Stamp(known.at_ns));
         text += &indented(&known.explanation);
@@ -87,11 +92,16 @@ pub(crate) fn ending(report: &Report, verbose: bool) -> String {
     }
     if report.outcome != Outcome::Pass && !report.declined.is_empty() {
         text += &format!("\n{}\n", "programs made requests that the simulator declined".bold());
-        report.declined.iter().for_each(|what| text += &format!("  {what}\n"));
+        for what in &report.declined {
+            text += &format!("  {what}\n");
+        }
     }
     if report.outcome != Outcome::Pass {
-        report.hints.iter().for_each(|hint| text += &format!("\n{} {hint}\n", "hint:".bold()));
+        for hint in &report.hints {
+            text += &format!("\n{} {hint}\n", "hint:".bold());
+        }
     }
+
     let measured = metrics::table([("", Figures::from(&report.metrics).lines())]);
     if !measured.is_empty() {
         text += &format!("\n{}\n{measured}", metrics::head("metrics").bold());
@@ -206,7 +216,8 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
     object
 }
 
-/// A failure as JSON. The signature stands for its kind, whose fields are not a stable interface.
+/// A failure as JSON. It has the signature instead of the kind, because the fields of a kind are not a stable
+/// interface.
 fn failure_object(Failure { signature, identity, at_ns, explanation, .. }: &Failure) -> serde_json::Value {
     json!({ "signature": signature, "identity": identity, "at_ns": at_ns, "explanation": explanation })
 }

@@ -13,7 +13,7 @@ use crate::analysis::shrink::triggers::{Necessity, SEEDS};
 use crate::base::text::{self, count, short, toml_comment};
 use crate::exec::subject::Subject;
 
-/// The input of both outputs.
+/// The data from which the scenario file and the summary are made.
 pub(crate) struct Output<'a> {
     /// Where the run came from.
     pub subject: &'a Subject<'a>,
@@ -21,7 +21,7 @@ pub(crate) struct Output<'a> {
     pub original: &'a Original,
     /// The result of the search.
     pub shrunk: &'a Shrunk,
-    /// CPU time.
+    /// The CPU time that the search took.
     pub cpu: Duration,
 }
 
@@ -68,15 +68,20 @@ impl Output<'_> {
                 format!("this may be a different bug: {bug}, which is now disabled, may have caused the original")
             }
         };
-        let off = self.original.case.planted.iter().filter(|bug| !case.planted.contains(bug));
+        let disabled = self.original.case.planted.iter().filter(|bug| !case.planted.contains(bug));
+        let mut notes: Vec<String> = disabled.map(note).collect();
         let (before, after) = self.sizes();
-        let larger = "the run is larger without the exact timing of its faults, and no smaller one was found";
-        off.map(note).chain((!after.is_within(&before)).then(|| larger.to_owned())).collect()
+        if !after.is_within(&before) {
+            let larger = "the run is larger without the exact timing of its faults, and no smaller one was found";
+            notes.push(larger.to_owned());
+        }
+        notes
     }
 
     /// The reason why the search ended early, if it did.
     fn unfinished(&self) -> Option<String> {
-        let (runs, limit) = (count(self.shrunk.runs, "run"), self.shrunk.limit);
+        let runs = count(self.shrunk.runs, "run");
+        let limit = self.shrunk.limit;
         Some(match self.shrunk.cutoff? {
             Cutoff::Interrupt => format!("the search was interrupted after {runs}"),
             Cutoff::Runs if self.shrunk.runs < limit => {

@@ -29,12 +29,14 @@ pub(crate) fn serialize(lines: &[Line], file: &Path) -> String {
 ///
 /// If the file is unreadable or malformed. The error has the line and the column.
 pub(crate) fn read(file: &Path) -> Result<Vec<Line>> {
-    let (name, help) = (file.display(), "specify a history that `dst export --history` wrote");
+    let name = file.display();
+    let help = "specify a history that `dst export --history` wrote";
     let text =
         files::read_text(file).map_err(|error| BadInput::error(format!("cannot read `{name}`: {error}"), help))?;
-    let lines = match is_edn(file) {
-        true => jepsen::History::parse(&text).and_then(|history| history.lines()),
-        false => lines::from_json(&text),
+    let lines = if is_edn(file) {
+        jepsen::History::parse(&text).and_then(|history| history.lines())
+    } else {
+        lines::from_json(&text)
     };
     lines.map_err(|error| BadInput::error(format!("{name}:{error}"), help))
 }

@@ -1,11 +1,11 @@
 //! The network as a capture: pcapng (draft-ietf-opsawg-pcapng), which Wireshark and tshark read.
 //!
-//! Each node is an interface. A message is an IP packet with a UDP datagram or a TCP segment on the interface of its
-//! sender, and one more on that of its receiver for each copy that arrives. The comment of a packet says what the
-//! message says, and why it was lost.
+//! Each node is an interface. A message becomes an IP packet with a UDP datagram or a TCP segment. It appears once on
+//! the interface of its sender, and once on that of its receiver for each copy that arrives. The comment of a packet
+//! has the message's content, and the reason if it was lost.
 //!
-//! Wireshark takes the second sight of a segment for a retransmission. For its analysis of TCP, first save the packets
-//! of one node: `tshark -r run.pcapng -Y 'frame.interface_name == "server-0"' -w server-0.pcapng`.
+//! Wireshark mistakes the second appearance of a segment for a retransmission. To use its analysis of TCP, first save
+//! the packets of one node: `tshark -r run.pcapng -Y 'frame.interface_name == "server-0"' -w server-0.pcapng`.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -14,20 +14,22 @@ use seedbed::trace::{Kind, Message, Segment};
 
 use crate::exec::recording::Recording;
 
-const SECTION: u32 = 0x0A0D_0D0A;
-const INTERFACE: u32 = 1;
-const PACKET: u32 = 6;
+const SECTION_HEADER_BLOCK: u32 = 0x0A0D_0D0A;
+const INTERFACE_DESCRIPTION_BLOCK: u32 = 1;
+const ENHANCED_PACKET_BLOCK: u32 = 6;
 
 /// Raw IP: packets without the header of a link.
 const LINKTYPE_RAW: u16 = 101;
 
-const END: u16 = 0;
-const COMMENT: u16 = 1;
-const FLAGS: u16 = 2;
-const NAME: u16 = 2;
-const RESOLUTION: u16 = 9;
-/// Timestamps count units of 10⁻⁹ seconds.
+// Option codes, under their names in the specification.
+const OPT_ENDOFOPT: u16 = 0;
+const OPT_COMMENT: u16 = 1;
+const EPB_FLAGS: u16 = 2;
+const IF_NAME: u16 = 2;
+const IF_TSRESOL: u16 = 9;
+/// The value of `if_tsresol` for timestamps in units of 10⁻⁹ seconds.
 const NANOSECONDS: u8 = 9;
+/// The directions in `epb_flags`.
 const INBOUND: u32 = 1;
 const OUTBOUND: u32 = 2;
 
@@ -37,7 +39,7 @@ const UDP: u8 = 17;
 const WINDOW_SCALE: u8 = 3;
 
 /// The size limit of what follows the header of an IPv4 packet. Longer messages are truncated.
-const LARGEST: usize = 65_535 - 20;
+const MAX_IP_PAYLOAD: usize = 65_535 - 20;
 
 /// The capture of a run that was recorded with payloads.
 pub(crate) fn capture(run: &Recording) -> Vec<u8> {
@@ -47,17 +49,18 @@ pub(crate) fn capture(run: &Recording) -> Vec<u8> {
     section.extend(0x1A2B_3C4D_u32.to_le_bytes());
     section.extend([1, 0, 0, 0]);
     section.extend(u64::MAX.to_le_bytes());
-    block(&mut out, SECTION, &section);
+    block(&mut out, SECTION_HEADER_BLOCK, &section);
 
     // Each node is an interface.
     for node in &run.nodes {
         let mut body = Vec::new();
         body.extend(LINKTYPE_RAW.to_le_bytes());
+        // Two reserved bytes, and a SnapLen of 0, which means no limit.
         body.extend([0; 6]);
-        option(&mut body, NAME, node.as_bytes());
-        option(&mut body, RESOLUTION, &[NANOSECONDS]);
-        option(&mut body, END, &[]);
-        block(&mut out, INTERFACE, &body);
+        option(&mut body, IF_NAME, node.as_bytes());
+        option(&mut body, IF_TSRESOL, &[NANOSECONDS]);
+        option(&mut body, OPT_ENDOFOPT, &[]);
+        block(&mut out, INTERFACE_DESCRIPTION_BLOCK, &body);
     }
 
     // Only the record of a send has the payload, and only a later record says that the message was lost.
@@ -90,10 +93,10 @@ pub(crate) fn capture(run: &Recording) -> Vec<u8> {
         body.extend((packet.len() as u32).to_le_bytes());
         body.extend((original as u32).to_le_bytes());
         padded(&mut body, &packet);
-        option(&mut body, COMMENT, format!("{why}#{} {}", message.number, message.content).as_bytes());
-        option(&mut body, FLAGS, &flags.to_le_bytes());
-        option(&mut body, END, &[]);
-        block(&mut out, PACKET, &body);
+        option(&mut body, OPT_COMMENT, format!("{why}#{} {}", message.number, message.content).as_bytes());
+        option(&mut body, EPB_FLAGS, &flags.to_le_bytes());
+        option(&mut body, OPT_ENDOFOPT, &[]);
+        block(&mut out, ENHANCED_PACKET_BLOCK, &body);
     }
     out
 }
@@ -111,13 +114,14 @@ fn packet(message: &Message, payload: &[u8]) -> (Vec<u8>, usize) {
     };
     let addresses = [octets(source), octets(destination)].concat();
     let mut inner = [message.from.port.to_be_bytes(), message.to.port.to_be_bytes()].concat();
+    // UDP and TCP both begin with the ports. The length and the checksums are filled in below.
     inner.extend(message.segment.as_ref().map_or(vec![0; 4], tcp_header));
     inner.extend(payload);
-    let cut = inner.len().saturating_sub(LARGEST);
-    inner.truncate(LARGEST);
+    let cut = inner.len().saturating_sub(MAX_IP_PAYLOAD);
+    inner.truncate(MAX_IP_PAYLOAD);
     let length = inner.len() as u16;
     if protocol == TCP {
-        // The pseudo-headers of both versions have the same sum, apart from their addresses.
+        // The checksum covers a pseudo-header. Apart from the addresses, that of IPv6 has the same sum as that of IPv4.
         let sum = checksum(&[&addresses[..], &[0, TCP], &length.to_be_bytes(), &inner].concat());
         inner[16..18].copy_from_slice(&sum);
     } else {
@@ -135,6 +139,7 @@ fn packet(message: &Message, payload: &[u8]) -> (Vec<u8>, usize) {
 
 /// The header of IPv4 (RFC 791) for a payload of `length` bytes.
 fn ipv4_header(id: u16, protocol: u8, addresses: &[u8], length: u16) -> Vec<u8> {
+    // Version 4 with a header of five words, and the default type of service.
     let mut header = vec![0x45, 0];
     header.extend((20 + length).to_be_bytes());
     header.extend(id.to_be_bytes());
@@ -153,12 +158,14 @@ fn ipv6_header(protocol: u8, addresses: &[u8], length: u16) -> Vec<u8> {
 
 /// The header of TCP (RFC 9293) after its ports, with room for the checksum.
 fn tcp_header(segment: &Segment) -> Vec<u8> {
-    // A SYN announces the scale of later windows (RFC 7323).
+    // A SYN has the window scale option (kind 3, length 3) after a NOP, and its own window is not scaled (RFC 7323).
     let (options, scale): (&[u8], _) =
         if segment.is_syn() { (&[1, 3, 3, WINDOW_SCALE], 0) } else { (&[], WINDOW_SCALE) };
     let mut header = [segment.seq.to_be_bytes(), segment.ack.to_be_bytes()].concat();
+    // The data offset in words, and the flags.
     header.extend([(5 + options.len() as u8 / 4) << 4, segment.flags]);
     header.extend(u16::try_from(segment.window.div_ceil(1 << scale)).unwrap_or(u16::MAX).to_be_bytes());
+    // The checksum and the urgent pointer.
     header.extend([0; 4]);
     header.extend(options);
     header

@@ -1,7 +1,11 @@
 //! The run on a timeline: Chrome's trace-event format as JSON, which ui.perfetto.dev opens.
 //!
-//! A node is a process, and each of its tasks a thread; a poll is a slice. Messages are flows from the poll that sends
-//! them to the thread `network` of the receiver. Operations and faults are slices, events are instants.
+//! A node is shown as a process, each of its tasks as a thread, and each poll as a slice. Messages are flows from the
+//! poll that sends them to the thread `network` of the receiver. Operations and faults are slices, and events are
+//! instants.
+//!
+//! The field `ph` is the type of a trace event: `X` for a slice, `i` for an instant, `s` and `f` for the start and the
+//! end of a flow, and `M` for metadata.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +15,12 @@ use serde_json::{Value, json};
 use crate::exec::recording::Recording;
 use crate::report::explain::spans::{self, SpanKind};
 
-/// The process with the faults. Nodes are counted from 1.
+/// The id of the process that shows the faults. The ids of nodes begin at 1.
 const FAULTS: usize = 0;
-/// Threads of a node that are not tasks.
+/// The ids of the two threads of a node that are not tasks.
 const NETWORK: u64 = 0;
 const OPERATIONS: u64 = 1;
-/// Slices that have no length of their own, in microseconds: the time that a poll takes by default.
+/// The length in microseconds of a slice that has no duration of its own. It is the time that a poll takes by default.
 const SHORT: f64 = 0.5;
 
 /// The trace. Times are microseconds, as the format has them, with nanoseconds behind the point.
@@ -27,8 +31,10 @@ pub(crate) fn trace(run: &Recording) -> serde_json::Result<Vec<u8>> {
         name(&mut events, node + 1, None, title);
         name(&mut events, node + 1, Some(NETWORK), "network");
     }
+
+    // The thread id of each task, by process, incarnation and task number.
     let mut threads: BTreeMap<(usize, u32, u32), u64> = BTreeMap::new();
-    // Events outside polls belong to the node's `network` thread.
+    // The process and the thread of the current poll. Events outside polls belong to the node's `network` thread.
     let mut running: Option<(usize, u64)> = None;
     for record in &run.records {
         let ts = micros(record.at_ns);
@@ -63,19 +69,23 @@ pub(crate) fn trace(run: &Recording) -> serde_json::Result<Vec<u8>> {
                     "ph": "f", "bp": "e", "name": "message", "cat": "message", "id": id, "pid": pid, "tid": NETWORK, "ts": ts,
                 }));
             }
+            // These faults become slices below.
             _ if record.kind == Kind::Fault && record.node.is_none() => {}
             _ => events.push(instant(record, pid, tid, record.kind.name())),
         }
     }
+
+    // Slices of one thread must not overlap, so each fault takes the first free row. `rows` has the time at which each
+    // row becomes free.
     let mut rows: Vec<u64> = Vec::new();
     for span in spans::of(run).iter().filter(|span| span.kind == SpanKind::Fault) {
-        // Slices of one thread must not overlap.
         let row = rows.iter().position(|end| *end <= span.from).unwrap_or(rows.len());
         rows.resize(rows.len().max(row + 1), 0);
         rows[row] = span.to.max(span.from + 1);
         let lasts = micros(span.to - span.from).max(SHORT);
         events.push(json!({ "ph": "X", "name": span.text, "pid": FAULTS, "tid": row + 1, "ts": micros(span.from), "dur": lasts }));
     }
+
     for line in run.report.history.iter().flatten() {
         let pid = run.node(&line.node).map_or(FAULTS, |node| node + 1);
         let lasts = micros(line.ended_ns.unwrap_or(run.report.virtual_ns) - line.invoked_ns);

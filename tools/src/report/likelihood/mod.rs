@@ -1,4 +1,5 @@
-//! The chart of `dst explain --likelihood`: a bar for each moment, and between the bars the faults that occurred.
+//! The chart of `dst explain --likelihood`, which shows when a failure became inevitable. For each sampled moment, a
+//! bar gives the share of runs that still fail if they are reseeded then. The faults are listed between the bars.
 
 pub(crate) mod svg;
 
@@ -76,7 +77,7 @@ impl Chart<'_> {
     }
 }
 
-/// When a fault of a report struck: `1.842665986s crashes: crash server-1`.
+/// The time of a fault, parsed from its line in a report: `1.842665986s crashes: crash server-1`.
 pub(crate) fn fault_time(fault: &str) -> u64 {
     fault.split_whitespace().next().and_then(|time| parse(time.trim_end_matches('s'))).unwrap_or(0)
 }

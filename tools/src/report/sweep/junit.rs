@@ -45,8 +45,10 @@ pub(super) fn report(summary: &Summary) -> Result<String> {
     if matches!(verdict, SweepVerdict::Pass | SweepVerdict::NotFound | SweepVerdict::Drifted) {
         cases.extend(summary.sought().iter().map(|search| (OWN_SUITE, planted(search))));
     }
-    let is_red = cases.iter().any(|(_, case)| matches!(case.status, TestCaseStatus::NonSuccess { .. }));
-    if verdict.exit() != Exit::Passed && (!is_red || summary.is_cut() || !summary.errors.is_empty()) {
+
+    // The case `sweep` reports a problem that no other case shows, so that the report agrees with the exit code.
+    let has_failed_case = cases.iter().any(|(_, case)| matches!(case.status, TestCaseStatus::NonSuccess { .. }));
+    if verdict.exit() != Exit::Passed && (!has_failed_case || summary.is_cut() || !summary.errors.is_empty()) {
         let harness = summary.harness.iter().map(|harness| run_error(&harness.error));
         let lines = [summary.conclusion()].into_iter().chain(summary.unfinished.clone()).chain(summary.errors.clone());
         let verdict = if verdict.exit() == Exit::BugFound { SweepVerdict::Incomplete } else { verdict };
@@ -64,12 +66,13 @@ pub(super) fn notice(verdict: SweepVerdict, why: &str) -> Result<String> {
     xml("dst sweep", vec![(OWN_SUITE, sweep(verdict, why))], Duration::ZERO)
 }
 
-/// `cases` have the names of their suites, and are grouped by them.
+/// Serializes a report. Each case comes with the name of its suite, and the cases of one suite must be adjacent.
 pub(crate) fn xml(title: &str, cases: Vec<(&str, TestCase)>, time: Duration) -> Result<String> {
     let mut report = Report::new(title);
     report.set_time(time);
-    for cases in cases.chunk_by(|a, b| a.0 == b.0) {
-        let name = clean(cases[0].0);
+    for cases in cases.chunk_by(|(suite, _), (next, _)| suite == next) {
+        let (name, _) = cases[0];
+        let name = clean(name);
         let mut suite = TestSuite::new(&name);
         for (_, case) in cases {
             let mut case = case.clone();
@@ -95,11 +98,10 @@ fn sweep(verdict: SweepVerdict, why: &str) -> TestCase {
 fn planted(search: &Search) -> TestCase {
     let hit = search.first.as_ref().map(|hit| format!("{}\n  {}", text::signature(&hit.signature), hit.replay));
     let hit = hit.unwrap_or_else(|| "no run showed it".to_owned());
-    let status = match search.found {
-        true => TestCaseStatus::success(),
-        false => {
-            failed(NonSuccessKind::Failure, "not-found", "none of the checks that it should break detected it", &hit)
-        }
+    let status = if search.found {
+        TestCaseStatus::success()
+    } else {
+        failed(NonSuccessKind::Failure, "not-found", "none of the checks that it should break detected it", &hit)
     };
     let mut case = TestCase::new(clean(&format!("planted {}", search.name)), status);
     case.set_system_out(clean(&hit));
@@ -127,14 +129,15 @@ fn scenario(row: &ScenarioRow, summary: &Summary) -> TestCase {
     case
 }
 
-/// A test case has one status, so the gravest problem of the scenario decides. Its text has the others too.
+/// The status of a scenario's test case. The most serious problem determines it, and the description lists the others
+/// too.
 fn scenario_status(row: &ScenarioRow, failures: &[&Failure], summary: &Summary) -> TestCaseStatus {
     let unmet: Vec<&Unmet> = summary.unmet.iter().filter(|unmet| unmet.scenario == row.path).collect();
-    let wrong = summary.bad_scenario.as_ref().filter(|wrong| wrong.scenario == row.path);
+    let invalid = summary.bad_scenario.as_ref().filter(|invalid| invalid.scenario == row.path);
     let shown = &failures[..failures.len().min(MAX_FAILURES)];
 
     let errors = summary.harness.iter().map(|harness| &harness.error).filter(|error| error.scenario == row.path);
-    let mut texts: Vec<String> = wrong.into_iter().chain(errors).map(run_error).collect();
+    let mut texts: Vec<String> = invalid.into_iter().chain(errors).map(run_error).collect();
     texts.extend(unmet.iter().map(|unmet| format!("{}\n  {}\n", unmet.explanation, unmet.replay)));
     texts.extend(shown.iter().map(|failure| bug(failure, row, summary)));
     if failures.len() > shown.len() {
@@ -146,8 +149,8 @@ fn scenario_status(row: &ScenarioRow, failures: &[&Failure], summary: &Summary) 
     let signatures: Vec<String> =
         signatures.chain(unmet.iter().map(|unmet| format!("expect:{}", unmet.name))).collect();
 
-    if let Some(wrong) = wrong {
-        let message = format!("the scenario is invalid with seed {}, and the sweep ended there", wrong.seed);
+    if let Some(invalid) = invalid {
+        let message = format!("the scenario is invalid with seed {}, and the sweep ended there", invalid.seed);
         failed(NonSuccessKind::Error, "bad-scenario", &message, &texts)
     } else if row.harness_failures > 0 {
         let what = count(row.harness_failures, "run");
@@ -180,7 +183,8 @@ pub(crate) fn failed(kind: NonSuccessKind, what: &str, message: &str, descriptio
     status
 }
 
-/// Bounded text that XML can hold, and that links to no file. quick-junit lets U+FFFE and U+FFFF through.
+/// Makes a text safe for the report: truncates it, escapes the characters that XML forbids, and defuses attachment
+/// links. quick-junit's own filter is not enough, because it lets U+FFFE and U+FFFF through.
 pub(crate) fn clean(text: &str) -> String {
     escape::for_file(&text::clipped(MAX_BYTES, text)).replace(ATTACHMENT, r"[[ATTACHMENT\u007c")
 }

@@ -26,7 +26,8 @@ pub(super) fn tracefile(executables: &[ExecutableCoverage]) -> String {
         for function in &executable.by_function {
             let Some((file, line)) = function.file.as_deref().zip(function.line) else { continue };
             let functions = &mut records.entry(file).or_default().functions;
-            functions.entry(&function.name).or_insert((line, false)).1 |= function.entered;
+            let (_, is_entered) = functions.entry(&function.name).or_insert((line, false));
+            *is_entered |= function.entered;
         }
     }
     let mut text = String::new();
@@ -39,7 +40,8 @@ pub(super) fn tracefile(executables: &[ExecutableCoverage]) -> String {
 impl Record<'_> {
     fn write(mut self, path: &str, text: &mut String) -> std::fmt::Result {
         writeln!(text, "SF:{path}")?;
-        // Readers end a name at a comma, which the type arguments of a generic function may have.
+        // Readers of the format end a function's name at a comma, but the type arguments of a generic function may
+        // contain one.
         let functions = Vec::from_iter(self.functions.iter().map(|(name, it)| (name.replace(',', ";"), it)));
         for (name, (line, _)) in &functions {
             writeln!(text, "FN:{line},{name}")?;
@@ -49,12 +51,16 @@ impl Record<'_> {
         }
         let entered = functions.iter().filter(|(_, (_, is_entered))| *is_entered).count();
         writeln!(text, "FNF:{}\nFNH:{entered}", functions.len())?;
+
+        // A line counts as reached if any executable has reached it.
         self.lines.sort_unstable();
         let (mut found, mut hit) = (0, 0);
-        for copies in self.lines.chunk_by(|one, next| one.0 == next.0) {
+        for copies in self.lines.chunk_by(|(line, _), (next, _)| line == next) {
+            let (line, _) = copies[0];
             let count = u32::from(copies.iter().any(|(_, is_reached)| *is_reached));
-            writeln!(text, "DA:{},{count}", copies[0].0)?;
-            (found, hit) = (found + 1, hit + count);
+            writeln!(text, "DA:{line},{count}")?;
+            found += 1;
+            hit += count;
         }
         writeln!(text, "LF:{found}\nLH:{hit}\nend_of_record")
     }

@@ -1,6 +1,7 @@
 //! The summary as Markdown, for the page of a CI run.
 //!
-//! Text that code under test may have made is always in a code span or a code block.
+//! Any text that may come from the code under test is put in a code span or a code block, so that it cannot inject
+//! markup.
 
 use super::{at, attachments};
 use crate::base::text::{self, count};
@@ -94,7 +95,7 @@ impl Page {
         self.table("Seen only after another violation", head, summary.only_later.iter().map(later));
     }
 
-    /// What a reader should know although it fails nothing.
+    /// The findings that do not fail the sweep.
     fn caveats(&mut self, summary: &Summary) {
         let judged = summary.scenarios.iter().filter(|row| !row.is_mostly_vacuous);
         let declared = judged.filter_map(|row| Some([code(&row.path), code(&row.declared()?)]));
@@ -157,7 +158,8 @@ fn bug(failure: &Failure, summary: &Summary) -> String {
     let Failure { system, scenario, seed, .. } = failure;
     let place =
         format!("{}; the shortest is {} seed {seed}{}", count(failure.count, "run"), code(scenario), at(failure));
-    let (name, since) = (code(failure.name_among(&summary.failures)), since(failure, summary));
+    let name = code(failure.name_among(&summary.failures));
+    let since = since(failure, summary);
     let mut text = format!("\n### {name} in {}{since}\n\n{place}\n\n", code(system));
     let commands = std::iter::once(failure.how_to_repeat().to_owned()).chain(failure.next_steps());
     text += &block("console", &commands.collect::<Vec<_>>().join("\n"));

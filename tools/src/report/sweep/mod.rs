@@ -25,27 +25,38 @@ pub(crate) struct Files {
 }
 
 impl Files {
-    /// Replaces the reports of an earlier sweep by ones that say that this sweep has not ended.
+    /// Checks the destinations, and writes placeholder reports which say that the sweep has not ended. If the sweep is
+    /// killed, CI thus finds those instead of the reports of an earlier sweep.
     ///
     /// # Errors
     ///
-    /// If a file cannot be written. The other reports then have this error.
+    /// If a file cannot be written. The error is then written to the other reports.
     pub(crate) fn begin(junit: Option<&Path>, markdown: Option<&Path>, lcov: Option<&Path>) -> Result<Files> {
         let mut refused = None;
-        let mut check =
-            |file: Option<&Path>, kind| Destination::check(file?, kind).map_err(|it| refused = Some(it)).ok();
+        let mut check = |file: Option<&Path>, kind| match Destination::check(file?, kind) {
+            Ok(destination) => Some(destination),
+            Err(error) => {
+                refused = Some(error);
+                None
+            }
+        };
         let mut files = Files {
             junit: check(junit, Kind::Junit),
             markdown: check(markdown, Kind::Markdown),
             lcov: check(lcov, Kind::Lcov),
         };
         if let Err(error) = output::check_distinct(files.junit.iter().chain(&files.markdown).chain(&files.lcov)) {
-            (refused, files.markdown, files.lcov) = (Some(error), None, None);
+            refused = Some(error);
+            files.markdown = None;
+            files.lcov = None;
         }
-        match refused {
-            None => files.write_notice(SweepVerdict::Incomplete, NOT_ENDED).map(|()| files),
-            Some(error) => files.write_notice(SweepVerdict::BadInput, &error.to_string()).and(Err(error)),
+
+        if let Some(error) = refused {
+            files.write_notice(SweepVerdict::BadInput, &error.to_string())?;
+            return Err(error);
         }
+        files.write_notice(SweepVerdict::Incomplete, NOT_ENDED)?;
+        Ok(files)
     }
 
     /// Whether no report is requested that lists the bugs.
@@ -72,6 +83,7 @@ impl Files {
         self.write_all(|| junit::notice(verdict, why), || markdown::notice(verdict, why), String::new)
     }
 
+    /// Generates and writes each requested report. It tries all of them, and then returns the first error.
     fn write_all(
         &self,
         junit: impl FnOnce() -> Result<String>,

@@ -31,11 +31,13 @@ impl Style for GoStyle {
             TestStatus::Unknown(why) => ("UNKNOWN".yellow().to_string(), why.clone()),
             TestStatus::Failed(failed) => ("FAIL".red().to_string(), describe(test, failed)),
         };
-        let (name, warnings) = (&test.name, describe_warnings(test));
+        let name = &test.name;
+        let warnings = describe_warnings(test);
         let details = Vec::from_iter([details, warnings].into_iter().filter(|it| !it.is_empty())).join("\n");
         let begun = if self.is_verbose { format!("=== RUN   {name}\n{}", without_result(test)) } else { String::new() };
         let details: String = details.lines().map(|line| format!("    {line}").trim_end().to_owned() + "\n").collect();
-        let (seconds, seeds) = (test.took.as_secs_f64(), count(test.runs as u64, "seed"));
+        let seconds = test.took.as_secs_f64();
+        let seeds = count(test.runs as u64, "seed");
         format!("{begun}--- {status}: {name} ({seconds:.2}s, {seeds})\n{details}")
     }
 
@@ -61,7 +63,7 @@ impl Style for GoStyle {
     }
 }
 
-/// The output of a test without Go's own line about its skip, which has the time of one seed.
+/// The output of a test without Go's own `--- SKIP` line, whose duration is that of a single seed.
 fn without_result(test: &Tried) -> String {
     output(test).split_inclusive('\n').filter(|line| !line.starts_with("--- SKIP: ")).collect()
 }

@@ -67,7 +67,8 @@ fn warnings(results: &Results) -> String {
 
 /// The description of each failure, and then the names of the failed tests.
 fn failures(results: &Results) -> String {
-    let (mut descriptions, mut names) = (String::new(), String::new());
+    let mut descriptions = String::new();
+    let mut names = String::new();
     for test in &results.tests {
         if let TestStatus::Failed(failed) = &test.status {
             descriptions += &format!("\n---- {} stdout ----\n{}", test.name, describe(test, failed));

@@ -20,10 +20,10 @@ pub(crate) use libtest::LibtestStyle;
 /// Why a test with [`TestStatus::NoHarness`] is skipped.
 const NO_HARNESS: &str = "needs libtest, but has `harness = false`";
 
-/// The form of the output, which is that of the tool whose place `dst test` takes. Each text ends with a line break, or
-/// is empty.
+/// An output format, which imitates the tool that `dst test` replaces. Each method returns text that is empty or ends
+/// with a line break.
 pub(crate) trait Style {
-    /// The tests of a suite that are only listed.
+    /// The names of a suite's tests, for a command that only lists them.
     fn list(&self, suite: &Suite) -> String;
     /// What precedes the tests of a suite.
     fn header(&self, suite: &Suite) -> String;
@@ -67,10 +67,12 @@ impl Counts {
     }
 }
 
+/// `3 of 20 seeds`
 fn share(test: &Tried, failed: &Failed) -> String {
     format!("{} of {}", failed.count, count(test.runs as u64, "seed"))
 }
 
+/// Describes a failure: its explanation, notes on what it depends on, and the command that replays it.
 fn describe(test: &Tried, failed: &Failed) -> String {
     let Failed { report, replay, .. } = failed;
     let mut notes = String::new();
@@ -101,11 +103,14 @@ fn describe(test: &Tried, failed: &Failed) -> String {
     if !report.declined.is_empty() {
         notes += &format!("note: it requested features that are not simulated: {}\n", declined(report));
     }
-    report.hints.iter().for_each(|hint| notes += &format!("note: {hint}\n"));
+    for hint in &report.hints {
+        notes += &format!("note: {hint}\n");
+    }
     if !failed.variables.is_empty() {
         let names = failed.variables.join(", ");
         notes += &format!("note: the values of --env are not saved, so a replay needs {names} in its environment\n");
     }
+
     let explanation = failure_of(report).explanation.trim_start_matches("test-0: ");
     let verb = if builtin::is_test_leak(&failure_of(report).kind) { "leaked" } else { "failed" };
     format!(
@@ -144,7 +149,8 @@ fn output(test: &Tried) -> String {
     if test.output.is_empty() { String::new() } else { format!("{}\n", test.output) }
 }
 
-/// A target is a test suite. `error` is why the command has ended early, or has tested nothing.
+/// The results as a JUnit report, with a test suite for each target. `error` is the reason if the command has ended
+/// early, or has tested nothing.
 ///
 /// # Errors
 ///

@@ -8,7 +8,7 @@ use crate::sweep::trends::commits::Commit;
 /// The height of a plot, in its own units.
 const HEIGHT: f64 = 100.0;
 
-/// Up to so many values, a line has a dot for each.
+/// A line with at most this many values has a dot for each, and a strip has a separate block for each.
 const MAX_DOTS: usize = 40;
 
 /// A value for each commit, if it has one.
@@ -39,14 +39,17 @@ impl Series {
         self.floor + steps.into_iter().find(|step| *step >= range).unwrap_or(10.0 * power)
     }
 
+    /// The function from a value to its y coordinate, which grows downwards and is rounded to one decimal place.
     fn scale(&self) -> impl Fn(f64) -> f64 {
-        let (floor, ceiling) = (self.floor, self.ceiling());
+        let floor = self.floor;
+        let ceiling = self.ceiling();
         move |value| (HEIGHT * (ceiling - value) / (ceiling - floor) * 10.0).round() / 10.0
     }
 
     /// The plot with its axis.
     fn framed(&self, shapes: &str) -> String {
-        let (width, [top, bottom]) = (self.values.len(), [self.ceiling(), self.floor].map(self.text));
+        let width = self.values.len();
+        let [top, bottom] = [self.ceiling(), self.floor].map(self.text);
         let grid = format!(r#"<path class="grid" d="M0 0H{width}M0 {HEIGHT}H{width}"/>"#);
         let plot = svg(width, HEIGHT, &(grid + shapes));
         format!(r#"<div class="plot"><div class="y"><span>{top}</span><span>{bottom}</span></div>{plot}</div>"#)
@@ -56,15 +59,18 @@ impl Series {
         format!("{}, {}: {}", words::commit(&commit.id), words::day(commit.id.time), (self.text)(value))
     }
 
-    /// A line. Of many values, only the least, the greatest and the last have a dot.
+    /// Draws a line chart. If it has more than [`MAX_DOTS`] values, only the least, the greatest and the last get a
+    /// dot.
     pub(super) fn line(&self, commits: &[Commit]) -> String {
-        let (y, mut points) = (self.scale(), self.points().collect::<Vec<_>>());
+        let y = self.scale();
+        let mut points: Vec<_> = self.points().collect();
         let line: String = points.iter().map(|(at, value)| format!("{at}.5,{} ", y(*value))).collect();
         let (Some((from, _)), Some((to, _))) = (points.first(), points.last()) else { return self.framed("") };
         let area = format!(r#"<polygon points="{line}{to}.5,{HEIGHT} {from}.5,{HEIGHT}"/>"#);
         let mut shapes = format!(r#"{area}<polyline points="{}"/>"#, line.trim_end());
-        if let Some(&last) = points.last().filter(|_| points.len() > MAX_DOTS) {
-            points.sort_by(|a, b| a.1.total_cmp(&b.1));
+        if points.len() > MAX_DOTS {
+            let last = points[points.len() - 1];
+            points.sort_by(|(_, a), (_, b)| a.total_cmp(b));
             points = vec![points[0], points[points.len() - 1], last];
         }
         for (at, value) in points {
@@ -74,21 +80,26 @@ impl Series {
         self.framed(&shapes)
     }
 
-    /// Bars, in which a commit stands out if one of its sweeps has a flaw.
+    /// Draws a bar chart. A commit is highlighted if one of its sweeps has a [flaw](words::flaws).
     pub(super) fn bars(&self, commits: &[Commit]) -> String {
-        let (y, mut shapes) = (self.scale(), String::new());
-        // A few bars stay narrow, and many have no gaps.
+        let y = self.scale();
+        let mut shapes = String::new();
+        // The chart is stretched to a fixed width, so bars are narrowed if there are few. Many bars have no gaps.
         let width = if commits.len() > 120 { 1.0 } else { (commits.len() as f64 / 16.0).min(0.75) };
         for (at, value) in self.points() {
             let sweeps = &commits[at].sweeps;
             let flaws: Vec<String> = sweeps.iter().flat_map(words::flaws).collect();
-            let class = match sweeps.iter().any(|sweep| sweep.missed_canaries().next().is_some()) {
-                true => "missed",
-                false if flaws.is_empty() => "whole",
-                false => "partial",
+            let class = if sweeps.iter().any(|sweep| sweep.missed_canaries().next().is_some()) {
+                "missed"
+            } else if flaws.is_empty() {
+                "whole"
+            } else {
+                "partial"
             };
             let title = escaped(&[vec![self.title(&commits[at], value)], flaws].concat().join("; "));
-            let (x, top) = (at as f64 + (1.0 - width) / 2.0, y(value).min(HEIGHT - 2.0));
+            let x = at as f64 + (1.0 - width) / 2.0;
+            // Even the bar of a tiny value stays visible.
+            let top = y(value).min(HEIGHT - 2.0);
             let shape = format!("M{x} {top}h{width}V{HEIGHT}H{x}z");
             shapes += &format!(r#"<path class="{class}" d="{shape}"><title>{title}</title></path>"#);
         }
@@ -96,9 +107,12 @@ impl Series {
     }
 }
 
-/// The commits in which a bug was seen, was not seen, or could not be.
+/// Draws a strip that shows, for each commit, whether a bug was seen, not seen, or not tested.
 pub(super) fn strip(marks: &[Mark], commits: &[Commit]) -> String {
-    let (mut at, mut shapes, is_few) = (0, String::new(), marks.len() <= MAX_DOTS);
+    let is_few = marks.len() <= MAX_DOTS;
+    let mut at = 0;
+    let mut shapes = String::new();
+    // If there are many commits, neighbours with the same mark share a block.
     for run in marks.chunk_by(|a, b| a == b && !is_few) {
         let (class, what) = match run[0] {
             Mark::Seen => ("seen", "seen"),
@@ -108,7 +122,8 @@ pub(super) fn strip(marks: &[Mark], commits: &[Commit]) -> String {
         let mut names = [at, at + run.len() - 1].map(|at| words::commit(&commits[at].id)).to_vec();
         names.dedup();
         let gap = if is_few { (marks.len() - 1) as f64 / 200.0 } else { 0.0 };
-        let (shape, names) = (format!("M{at} 0h{}v1H{at}z", run.len() as f64 - gap), names.join(" to "));
+        let shape = format!("M{at} 0h{}v1H{at}z", run.len() as f64 - gap);
+        let names = names.join(" to ");
         shapes += &format!(r#"<path class="{class}" d="{shape}"><title>{names}: {what}</title></path>"#);
         at += run.len();
     }

@@ -20,6 +20,7 @@ fn row(bug: &Bug) -> [String; 8] {
     let [first, last] = [&bug.first_commit, &bug.last_commit].map(|id| code(&words::commit(id)));
     let back = bug.back_commit.as_ref().map(|id| format!("back at {}", code(&words::commit(id))));
     let remarks: Vec<String> = [back, words::evidence(bug)].into_iter().flatten().collect();
-    let (state, replay) = (words::state(bug.state).to_owned(), code(&words::replay(bug).pop().unwrap_or_default()));
+    let state = words::state(bug.state).to_owned();
+    let replay = code(&words::replay(bug).pop().unwrap_or_default());
     [state, code(&bug.signature), code(&bug.system), first, last, words::rate(bug), remarks.join("; "), replay]
 }

@@ -1,4 +1,5 @@
-//! The trends across commits: for a terminal, as Markdown, as JSON, and as a page with charts. All share their `words`.
+//! Reports how bugs and metrics develop across commits: for a terminal, as Markdown, as JSON, and as an HTML page with
+//! charts. The phrases that these formats share are in `words`.
 
 mod chart;
 pub(crate) mod json;

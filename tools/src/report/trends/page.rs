@@ -19,20 +19,22 @@ const HEAD: &str = r#"<html lang="en">
 <meta name="viewport" content="width=device-width">
 <meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">"#;
 
-/// So many bugs of each state are shown.
+/// The maximum number of bugs of each state that are shown.
 const MAX_BUGS: usize = 200;
 
-/// So many bugs are unfolded, if they are new or back.
+/// The number of new or returned bugs whose details are expanded initially.
 const OPEN_BUGS: usize = 3;
 
-/// So many rows of a list are shown before the rest is unfolded.
+/// The number of rows of a list that are visible until the reader expands it.
 const OPEN_ROWS: usize = 8;
 
 /// The whole page.
 pub(crate) fn html(trends: &Trends) -> String {
-    let (last, extent) = (words::commit(&trends.last().id), words::extent(trends));
+    let last = words::commit(&trends.last().id);
+    let extent = words::extent(trends);
     let tiles = STATES.map(|state| {
-        let (name, bugs) = (words::state(state), trends.bugs.iter().filter(|bug| bug.state == state).count());
+        let name = words::state(state);
+        let bugs = trends.bugs.iter().filter(|bug| bug.state == state).count();
         match bugs {
             0 => format!(r#"<a class="tile"><b>0</b> {name}</a>"#),
             _ => format!(r##"<a class="tile {name}" href="#{name}"><b>{bugs}</b> {name}</a>"##),
@@ -41,7 +43,9 @@ pub(crate) fn html(trends: &Trends) -> String {
     let notices = [trends.warnings.clone(), words::attention(trends)].concat();
     let notices: String = notices.iter().map(|line| format!("<li>{}</li>", escaped(line))).collect();
     let sections = [bugs(trends), systems(&trends.commits), idle(trends), sweeps(trends)].concat();
-    let (style, tiles, tally) = (include_str!("style.css"), tiles.concat(), words::tally(trends));
+    let style = include_str!("style.css");
+    let tiles = tiles.concat();
+    let tally = words::tally(trends);
     format!(
         "<!DOCTYPE html>\n{HEAD}\n<title>Bugs at {last}: {tally}</title>\n<style>\n{style}</style>\n</head>\n<body>\n\
          <header><div><h1>Sweeps up to <code>{last}</code></h1><p>{extent}</p></div><nav>{tiles}</nav></header>\n\
@@ -61,11 +65,13 @@ fn bugs(trends: &Trends) -> String {
     if trends.bugs.is_empty() {
         return section("bugs", "Bugs", "", r#"<p class="nothing">No sweep has found a bug.</p>"#);
     }
-    let (mut body, mut shown) = (String::new(), 0);
+    let mut body = String::new();
+    let mut shown = 0;
     for bugs in trends.bugs.chunk_by(|a, b| a.state == b.state) {
         let mut rows = Vec::new();
         for it in bugs.iter().take(MAX_BUGS) {
-            rows.push(bug(it, &trends.commits, shown < OPEN_BUGS && it.state <= State::Back));
+            let is_open = shown < OPEN_BUGS && matches!(it.state, State::New | State::Back);
+            rows.push(bug(it, &trends.commits, is_open));
             shown += 1;
         }
         if bugs.len() > MAX_BUGS {
@@ -82,17 +88,22 @@ fn bugs(trends: &Trends) -> String {
 }
 
 fn bug(bug: &Bug, commits: &[Commit], is_open: bool) -> String {
-    let (state, open) = (words::state(bug.state), if is_open { " open" } else { "" });
-    let (signature, system) = (escaped(&text::signature(&bug.signature)), escaped(&bug.system));
+    let state = words::state(bug.state);
+    let open = if is_open { " open" } else { "" };
+    let signature = escaped(&text::signature(&bug.signature));
+    let system = escaped(&bug.system);
     let status = words::evidence(bug).unwrap_or_else(|| format!("{}; {}", words::since(bug), words::rate(bug)));
     let strip = chart::strip(&bug.marks, commits);
+
     let absence = bug.absence.as_ref();
     let scenario = |path: &String| {
         let is_edited = absence.is_some_and(|absence| absence.edited.contains(path));
         format!("<code>{}</code>{}", escaped(path), if is_edited { " (edited since)" } else { "" })
     };
     let mut scenarios: Vec<String> = bug.scenarios.iter().take(OPEN_ROWS).map(scenario).collect();
-    scenarios.extend((bug.scenarios.len() > OPEN_ROWS).then(|| format!("{} more", bug.scenarios.len() - OPEN_ROWS)));
+    if bug.scenarios.len() > OPEN_ROWS {
+        scenarios.push(format!("{} more", bug.scenarios.len() - OPEN_ROWS));
+    }
     let fixed = absence.and_then(|absence| absence.fixed_commit.as_ref());
     let facts = [
         ("first seen", Some(dated(&bug.first_commit))),
@@ -104,7 +115,8 @@ fn bug(bug: &Bug, commits: &[Commit], is_open: bool) -> String {
     ];
     let facts: String =
         facts.into_iter().filter_map(|(name, fact)| Some(format!("<dt>{name}</dt><dd>{}</dd>", fact?))).collect();
-    // A line must not break at the hyphens of a flag.
+
+    // Each word gets a span of its own, so that a line does not break at the hyphens of a flag.
     let line = |line: &String| format!("<code><span>{}</span></code>", escaped(line).replace(' ', "</span> <span>"));
     let replay: String = words::replay(bug).iter().map(line).collect();
     format!(
@@ -117,7 +129,8 @@ fn bug(bug: &Bug, commits: &[Commit], is_open: bool) -> String {
 }
 
 fn dated(id: &CommitId) -> String {
-    let (name, day) = (words::commit(id), words::day(id.time));
+    let name = words::commit(id);
+    let day = words::day(id.time);
     // The name of an unknown commit is its time.
     if name.starts_with(&day) {
         format!("<time>{name}</time>")
@@ -161,6 +174,7 @@ const COLUMNS: [Column; 5] = [
     },
 ];
 
+/// Formats a count: `9,999`, `12.3k`, `4M`.
 fn whole(value: f64) -> String {
     match [(1e9, "G"), (1e6, "M"), (1e3, "k")].into_iter().find(|(unit, _)| value >= *unit) {
         Some((unit, letter)) if value >= 1e4 => format!("{}{letter}", (value / unit * 10.0).round() / 10.0),
@@ -191,7 +205,9 @@ fn systems(commits: &[Commit]) -> String {
         let last = series.last().unwrap_or_default();
         format!(r#"<figure><figcaption><b>{last}</b> {title}</figcaption>{plot}<div class="x">{axis}</div></figure>"#)
     };
-    let (runs, situations) = (total(&COLUMNS[0]), total(&COLUMNS[1]));
+    let [runs_column, coverage_column, ..] = &COLUMNS;
+    let runs = total(runs_column);
+    let situations = total(coverage_column);
     let runs = figure("runs at the last commit", &runs, runs.bars(commits));
     let situations = figure("situations reached, summed over the scenarios", &situations, situations.line(commits));
 
@@ -218,18 +234,21 @@ fn systems(commits: &[Commit]) -> String {
         + &section("systems", "Systems", "the latest value, and all commits; times are virtual", &table)
 }
 
-/// The first rows, and the others behind a click. `wrap` encloses each part.
+/// Shows the first [`OPEN_ROWS`] rows, and puts the others in a collapsed `<details>` element. `wrap` encloses each
+/// part.
 fn folded(rows: &[String], wrap: impl Fn(&str) -> String) -> String {
     match rows.split_at(rows.len().min(OPEN_ROWS)) {
         (all, []) => wrap(&all.concat()),
         (first, rest) => {
-            let (first, more, rest) = (wrap(&first.concat()), rest.len(), wrap(&rest.concat()));
+            let more = rest.len();
+            let first = wrap(&first.concat());
+            let rest = wrap(&rest.concat());
             format!(r#"{first}<details class="more"><summary>{more} more</summary>{rest}</details>"#)
         }
     }
 }
 
-/// The cells are HTML.
+/// A table whose later rows are collapsed. The cells must already be escaped.
 fn table<const N: usize>(class: &str, head: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
     let rows: Vec<String> = rows.map(|cells| format!("<tr><td>{}</td></tr>\n", cells.join("</td><td>"))).collect();
     let head = format!("<thead><tr><th>{}</th></tr></thead>", head.join("</th><th>"));
@@ -262,14 +281,19 @@ fn sweeps(trends: &Trends) -> String {
         let flaws = words::flaws(sweep).into_iter().map(|flaw| format!(r#"<b class="flaw">{}</b>"#, escaped(&flaw)));
         let found = sweep.canaries.iter().filter(|(_, found)| **found);
         let found = found.map(|(name, _)| format!("found the canary {}", escaped(name)));
-        let remarks = [
-            sweep.stopped.then(|| "stopped early".to_owned()),
-            (!sweep.planted.is_empty()).then(|| format!("planted: {}", escaped(&sweep.planted.join(", ")))),
-        ];
-        let remarks: Vec<String> = flaws.chain(remarks.into_iter().flatten()).chain(found).collect();
+        let mut remarks: Vec<String> = flaws.collect();
+        if sweep.stopped {
+            remarks.push("stopped early".to_owned());
+        }
+        if !sweep.planted.is_empty() {
+            remarks.push(format!("planted: {}", escaped(&sweep.planted.join(", "))));
+        }
+        remarks.extend(found);
+
         let label = sweep.label.as_deref().map_or(String::new(), |label| escaped(&text::signature(label)));
         let bugs: usize = sweep.systems.values().map(|system| system.bugs.len()).sum();
-        let (began, commit) = (words::minute(sweep.began_ms / 1000), code(&words::commit(&commit.id)));
+        let began = words::minute(sweep.began_ms / 1000);
+        let commit = code(&words::commit(&commit.id));
         [began, commit, label, number(sweep.runs()), bugs.to_string(), remarks.join("; ")]
     };
     let head = ["began (UTC)", "commit", "label", "runs", "bugs", "remarks"];

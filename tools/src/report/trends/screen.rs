@@ -7,17 +7,18 @@ use crate::base::text::signature;
 use crate::sweep::trends::Trends;
 use crate::sweep::trends::bugs::{Bug, State};
 
-/// So many bugs are shown.
+/// The maximum number of bugs that are shown.
 const MAX_BUGS: usize = 5;
 
-/// So many warnings are shown.
+/// The maximum number of warnings that are shown.
 const MAX_WARNINGS: usize = 5;
 
 /// The most urgent bugs, and what needs attention.
 pub(crate) fn text(trends: &Trends) -> String {
     let mut text = format!("{}\n", words::extent(trends));
     text.extend(trends.bugs.iter().take(MAX_BUGS).map(bug));
-    if let more @ 1.. = trends.bugs.len().saturating_sub(MAX_BUGS) {
+    if trends.bugs.len() > MAX_BUGS {
+        let more = trends.bugs.len() - MAX_BUGS;
         text += &format!("\nand {more} more in the HTML report\n");
     }
     let attention = [words::attention(trends), words::idle(trends)].concat();
@@ -36,13 +37,17 @@ fn bug(bug: &Bug) -> String {
         State::Ongoing => state.yellow().bold().to_string(),
         State::Fixed => state.green().bold().to_string(),
     };
-    let (name, system) = (signature(&bug.signature), signature(&bug.system));
+    let name = signature(&bug.signature);
+    let system = signature(&bug.system);
     let back = bug.back_commit.as_ref().map_or(String::new(), |back| format!(", back at {}", words::commit(back)));
     let [first, last] = [&bug.first_commit, &bug.last_commit].map(words::commit);
     let mut lines = vec![format!("first at {first}{back}, last at {last}; {}", words::rate(bug))];
     lines.extend(words::evidence(bug));
-    let replay = words::replay(bug).pop().filter(|_| bug.state != State::Fixed);
-    lines.extend(replay.map(|line| line.cyan().to_string()));
+    if bug.state != State::Fixed
+        && let Some(command) = words::replay(bug).pop()
+    {
+        lines.push(command.cyan().to_string());
+    }
     let lines: String = lines.iter().map(|line| format!("{:9}{line}\n", "")).collect();
     format!("\n{state}  {}  {system}\n{lines}", name.bold())
 }

@@ -73,7 +73,8 @@ pub(super) fn tally(trends: &Trends) -> String {
     STATES.map(|it| format!("{} {}", of(it), state(it))).join(", ")
 }
 
-/// The state of a bug that is not fixed, with its first commit. This has no text from the code under test.
+/// Describes the state of a bug that is not fixed, and its first commit. The result contains no text from the code
+/// under test, so it needs no escaping.
 pub(crate) fn since(bug: &Bug) -> String {
     let (state, first) = (state(bug.state), commit(&bug.first_commit));
     match &bug.back_commit {
@@ -88,15 +89,18 @@ pub(crate) fn since(bug: &Bug) -> String {
 /// `3 of 2,000 seeds (0.15%)`
 pub(super) fn rate(bug: &Bug) -> String {
     let percent = bug.rate * 100.0;
+    // Two significant digits.
     let decimals = (1.0 - percent.log10().floor()).max(0.0) as usize;
     format!("{} of {} ({percent:.decimals$}%)", number(bug.failed_seeds), count(bug.seeds, "seed"))
 }
 
-/// What is known of a fix, unless the last commit shows the bug. This has no text from the code under test.
+/// Describes the evidence that a bug is fixed, or returns `None` if the last commit shows the bug. The result contains
+/// no text from the code under test, so it needs no escaping.
 pub(crate) fn evidence(bug: &Bug) -> Option<String> {
     let Absence { commits, seeds, missing_seeds, edited, obstacle, .. } = bug.absence.as_ref()?;
-    let (later, is_alone) = (count(*commits, "commit"), bug.scenarios.len() == 1);
-    let missing = count(*missing_seeds, "more seed") + if is_alone { "" } else { " per scenario" };
+    let later = count(*commits, "commit");
+    let has_one_scenario = bug.scenarios.len() == 1;
+    let missing = count(*missing_seeds, "more seed") + if has_one_scenario { "" } else { " per scenario" };
     let mut text = match bug.state {
         State::Fixed => format!("not seen in {} of {later}: fixed at {CONFIDENCE}% confidence", count(*seeds, "seed")),
         _ if *commits == 0 => format!("not tested since {}, {missing} to call it fixed", commit(&bug.last_commit)),
@@ -104,46 +108,56 @@ pub(crate) fn evidence(bug: &Bug) -> Option<String> {
     };
     text += match obstacle {
         None => "",
-        Some(Obstacle::NotSwept) if is_alone => "; its scenario was removed or left out",
+        Some(Obstacle::NotSwept) if has_one_scenario => "; its scenario was removed or left out",
         Some(Obstacle::NotSwept) => "; its scenarios were removed or left out",
         Some(Obstacle::Hidden) => "; it is hidden by another failure, counts as known, or a canary was missed",
         Some(Obstacle::SameSeeds) => "; the sweeps repeat their seeds, so use --label",
     };
     if !edited.is_empty() {
-        let which = if is_alone { "its scenario" } else { "a scenario" };
+        let which = if has_one_scenario { "its scenario" } else { "a scenario" };
         text += &format!("; {which} was edited, which may hide the bug");
     }
     Some(text)
 }
 
-/// The bugs that a sweep did not show, and that are fixed or are not.
+/// The earlier bugs that a sweep did not show, each with its [`evidence`]: the fixed ones if `is_fixed`, and otherwise
+/// the others.
 pub(crate) fn absent(context: &Context, is_fixed: bool) -> impl Iterator<Item = (&Bug, String)> {
     let bugs = context.bugs.iter().filter(move |bug| (bug.state == State::Fixed) == is_fixed);
     bugs.filter_map(|bug| Some((bug, evidence(bug)?)))
 }
 
-/// The commands that repeat the last sighting. Lines that begin with `#` are comments.
+/// The shell commands that replay the most recent occurrence of a bug. Lines that begin with `#` are comments.
 pub(super) fn replay(bug: &Bug) -> Vec<String> {
     let Some(replay) = &bug.replay else { return vec!["# its run was not reproducible in a fresh process".to_owned()] };
     let hash: String = bug.last_commit.hash.chars().take_while(char::is_ascii_hexdigit).take(12).collect();
-    let checkout = match bug.last_commit.hash.ends_with("-dirty") {
-        _ if hash.is_empty() => format!("# with the build of {}, whose commit is unknown", commit(&bug.last_commit)),
-        true => format!("git checkout {hash}  # and the changes that were not committed"),
-        false => format!("git checkout {hash}"),
+    let checkout = if hash.is_empty() {
+        format!("# with the build of {}, whose commit is unknown", commit(&bug.last_commit))
+    } else if bug.last_commit.hash.ends_with("-dirty") {
+        format!("git checkout {hash}  # and the changes that were not committed")
+    } else {
+        format!("git checkout {hash}")
     };
     vec![checkout, replay.replace('\n', " ")]
 }
 
-/// Why a sweep is worth less than it seems.
+/// The *flaws* of a sweep, which make its result less reliable: it was partial, the harness failed, or it missed a
+/// canary.
 pub(super) fn flaws(sweep: &Record) -> Vec<String> {
-    let partial = sweep.partial.then(|| "partial".to_owned());
-    let harness = Some(sweep.harness_failures).filter(|runs| *runs > 0);
-    let harness = harness.map(|runs| format!("the harness failed in {}", count(runs, "run")));
-    let missed = sweep.missed_canaries().map(|name| format!("missed the canary {}", text::signature(name)));
-    partial.into_iter().chain(harness).chain(missed).collect()
+    let mut flaws = Vec::new();
+    if sweep.partial {
+        flaws.push("partial".to_owned());
+    }
+    if sweep.harness_failures > 0 {
+        flaws.push(format!("the harness failed in {}", count(sweep.harness_failures, "run")));
+    }
+    for name in sweep.missed_canaries() {
+        flaws.push(format!("missed the canary {}", text::signature(name)));
+    }
+    flaws
 }
 
-/// One line for each flaw of the last commit's sweeps, and one that counts the earlier sweeps with a flaw.
+/// A line for each of the last commit's flawed sweeps, up to three, and one line that counts all other flawed sweeps.
 pub(super) fn attention(trends: &Trends) -> Vec<String> {
     let last = &trends.last().sweeps;
     let line = |sweep: &Record| {
@@ -151,6 +165,8 @@ pub(super) fn attention(trends: &Trends) -> Vec<String> {
         Some(format!("the sweep of {}, at the last commit: {}", minute(sweep.began_ms / 1000), flaws.join(", ")))
     };
     let mut lines: Vec<String> = last.iter().rev().filter_map(line).take(3).collect();
+
+    // `sweeps` yields the latest first, so those that already have a line can be skipped.
     let flawed = || trends.sweeps().map(|(_, sweep)| sweep).filter(|sweep| line(sweep).is_some()).skip(lines.len());
     let counts = [
         (flawed().filter(|sweep| sweep.partial).count(), "partial"),
@@ -158,7 +174,9 @@ pub(super) fn attention(trends: &Trends) -> Vec<String> {
         (flawed().filter(|sweep| sweep.harness_failures > 0).count(), "with a harness failure"),
     ];
     let counts: Vec<String> = counts.iter().filter(|(n, _)| *n > 0).map(|(n, what)| format!("{n} {what}")).collect();
-    lines.extend((!counts.is_empty()).then(|| format!("earlier sweeps: {}", counts.join(", "))));
+    if !counts.is_empty() {
+        lines.push(format!("earlier sweeps: {}", counts.join(", ")));
+    }
     lines
 }
 

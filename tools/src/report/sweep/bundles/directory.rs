@@ -1,7 +1,7 @@
 //! Replaces the directories of bundles atomically, also while other sweeps write to the same place.
 //!
-//! A bundle has a manifest with the checksums of its files. Whatever else is in it belongs to the user, and is never
-//! deleted: the files that the user has added or edited move on to the next version of the bundle.
+//! A bundle has a manifest with the checksums of the files that the sweep wrote. Any file that the user has added or
+//! edited is never deleted, but is carried over to the next version of the bundle.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use crate::base::files;
 use crate::catalog::executables::hash_of;
 
-/// How often a directory is put in its place when other sweeps put theirs there.
+/// The number of attempts to rename a bundle into place, while other sweeps keep renaming theirs to the same path.
 const ATTEMPTS: u32 = 100;
 
 /// The file that distinguishes a bundle from other directories, and lists what the sweep has written.
@@ -27,7 +27,8 @@ const OLD: &str = "old";
 /// The checksum of each file and subdirectory, by its relative path.
 type Manifest = BTreeMap<String, String>;
 
-/// Tells the bundles apart that were at one place in turn: the inode number and the timestamp of the manifest.
+/// Distinguishes successive bundles at the same path: the inode number and the mtime (seconds, nanoseconds) of the
+/// manifest.
 pub(super) type Version = (u64, i64, i64);
 
 /// The bundles in a directory.
@@ -42,7 +43,7 @@ pub(super) fn version_of(place: &Path) -> Option<Version> {
     Some((file.ino(), file.mtime(), file.mtime_nsec()))
 }
 
-/// An empty directory in `out`, gone when dropped.
+/// Creates a temporary directory in `out`, from which a rename can move it into place. It is deleted when dropped.
 pub(super) fn beside(out: &Path) -> io::Result<TempDir> {
     let mut builder = tempfile::Builder::new();
     builder.prefix(".dst-").suffix(".tmp");
@@ -58,7 +59,9 @@ pub(super) fn replace(new: TempDir, place: &Path, out: &Path) -> io::Result<()> 
     // The earlier bundles are deleted with these directories, once the user's files are in their new place.
     let mut replaced = Vec::new();
     if let Err(error) = swap(new.path(), place, out, &mut replaced) {
-        replaced.into_iter().for_each(|aside| put_back(aside, place));
+        for aside in replaced {
+            put_back(aside, place);
+        }
         return Err(error);
     }
     // The directory has moved, so nothing is left to clean up.
@@ -66,7 +69,8 @@ pub(super) fn replace(new: TempDir, place: &Path, out: &Path) -> io::Result<()> 
     Ok(())
 }
 
-/// A rename cannot overwrite a directory, so the old one is moved aside first. Another sweep may then take its place.
+/// Renames `new` to `place`. rename(2) cannot replace a directory that has entries, so the old bundle is moved aside
+/// first, and added to `replaced`. If another sweep takes the path in between, the steps are repeated.
 fn swap(new: &Path, place: &Path, out: &Path, replaced: &mut Vec<TempDir>) -> io::Result<()> {
     for attempt in 1.. {
         if let Some(aside) = move_aside(place, out)? {
@@ -115,7 +119,8 @@ fn put_back(aside: TempDir, place: &Path) {
 
 /// The relative paths of everything in a bundle but its manifest. A directory precedes its entries.
 fn entries(bundle: &Path) -> io::Result<Vec<PathBuf>> {
-    let (mut found, mut unvisited) = (Vec::new(), vec![PathBuf::new()]);
+    let mut found = Vec::new();
+    let mut unvisited = vec![PathBuf::new()];
     while let Some(directory) = unvisited.pop() {
         for entry in fs::read_dir(bundle.join(&directory))? {
             let entry = entry?;
@@ -142,9 +147,8 @@ fn write_manifest(bundle: &Path) -> io::Result<()> {
 fn users_files(bundle: &Path) -> io::Result<Vec<PathBuf>> {
     let manifest: Manifest = serde_json::from_slice(&fs::read(bundle.join(MANIFEST))?).unwrap_or_default();
     let is_original = |path: &PathBuf| {
-        let (file, Some(expected)) = (bundle.join(path), manifest.get(&path.display().to_string())) else {
-            return false;
-        };
+        let Some(expected) = manifest.get(&path.display().to_string()) else { return false };
+        let file = bundle.join(path);
         // A sweep writes neither links nor FIFOs, and reading one might never end.
         let is_plain = file.symlink_metadata().is_ok_and(|file| file.is_file() || file.is_dir());
         is_plain && hash_of(&file).is_ok_and(|found| found == *expected)
@@ -156,7 +160,8 @@ fn users_files(bundle: &Path) -> io::Result<Vec<PathBuf>> {
 /// edited file is, it gets the prefix `edited-`.
 fn carry_over(old: &Path, new: &Path) -> io::Result<()> {
     for path in users_files(old)? {
-        let (from, mut to) = (old.join(&path), new.join(&path));
+        let from = old.join(&path);
+        let mut to = new.join(&path);
         if from.symlink_metadata()?.is_dir() {
             fs::create_dir_all(to)?;
             continue;
@@ -168,7 +173,9 @@ fn carry_over(old: &Path, new: &Path) -> io::Result<()> {
         }
         fs::create_dir_all(files::directory(&to))?;
         // Not all file systems have hard links.
-        fs::hard_link(&from, &to).or_else(|_| fs::copy(&from, &to).map(drop))?;
+        if fs::hard_link(&from, &to).is_err() {
+            fs::copy(&from, &to)?;
+        }
     }
     Ok(())
 }

@@ -51,7 +51,7 @@ pub(crate) enum Shrinking {
 pub(crate) struct Bundles {
     directory: PathBuf,
     shrinking: Shrinking,
-    /// The bundles that this sweep wrote while it went on.
+    /// The *early* bundles, which were written while the sweep was still running.
     early: RefCell<BTreeMap<PathBuf, Version>>,
 }
 
@@ -66,9 +66,9 @@ impl Bundles {
         Ok(Bundles { directory: directory.to_owned(), shrinking, early: RefCell::default() })
     }
 
-    /// Writes a bundle for each failure from a run in a fresh process, and records its path in the summary. A run that
-    /// does not repeat, or a bundle that cannot be written, is an error of the summary. A signal ends the work, and
-    /// leaves the [early](Bundles::write_early) bundles.
+    /// Repeats the run of each failure in a fresh process, writes its bundle, and records the path in the summary. A
+    /// run that does not repeat, or a bundle that cannot be written, is added to the summary's errors. A signal ends
+    /// the work, and leaves the [early](Bundles::write_early) bundles in place.
     pub(crate) fn write(&self, summary: &mut Summary, subjects: &[Subject<'_>], batch: &Batch) {
         if let Err(error) = self.write_all(summary, subjects, batch) {
             summary.errors.push(format!("{error:#}"));
@@ -80,17 +80,22 @@ impl Bundles {
         for failure in &mut summary.failures {
             let Some(subject) = subject_of(failure, subjects) else { continue };
             let place = self.directory.join(name(failure));
-            let seed = Some(failure.seed).filter(|_| shrinks && failure.shrink().is_some());
-            let minimal = seed.and_then(|seed| {
-                let shrunk = minimal(subject, seed, batch, &place.join(MINIMAL));
-                shrunk.map_err(|why| batch.observer.say(&format!("not shrunk: {why:#}\n"))).ok()
-            });
-            let (minimal, replay) = minimal.unzip();
+            let mut shrunk = None;
+            if shrinks && failure.shrink().is_some() {
+                match minimal(subject, failure.seed, batch, &place.join(MINIMAL)) {
+                    Ok(found) => shrunk = Some(found),
+                    Err(why) => batch.observer.say(&format!("not shrunk: {why:#}\n")),
+                }
+            }
+            let (minimal_scenario, replay) = shrunk.unzip();
             failure.minimal = replay;
-            let note = bundle(&self.directory, &place, failure, subject, batch, minimal.as_deref())
+
+            let written = bundle(&self.directory, &place, failure, subject, batch, minimal_scenario.as_deref());
+            if written.is_err() {
                 // The summary must not offer a command for a file that was not written.
-                .inspect_err(|_| failure.minimal = None)
-                .with_context(|| format!("cannot write the bundle `{}`", place.display()))?;
+                failure.minimal = None;
+            }
+            let note = written.with_context(|| format!("cannot write the bundle `{}`", place.display()))?;
             if batch.stop.is_interrupted() {
                 failure.minimal = None;
                 return Ok(());
@@ -100,7 +105,8 @@ impl Bundles {
             }
             failure.bundle = Some(place.display().to_string());
         }
-        // An early bundle that was not replaced by now is of a failure that the summary does not have.
+
+        // An early bundle that has not been replaced by now belongs to a failure that is not in the final summary.
         for (place, version) in &*self.early.borrow() {
             if version_of(place) == Some(*version) {
                 directory::remove(place, &self.directory)
@@ -110,25 +116,34 @@ impl Bundles {
         Ok(())
     }
 
-    /// Writes a bundle while the sweep goes on, once for each failure: at once with the scenario and the replay line,
-    /// and then, with a `batch`, with the run. A run that ends its process is not repeated: it may be a hang.
+    /// Writes a preliminary bundle while the sweep is still running, at most once for each failure. The first version
+    /// has only the scenario and the replay line. If a `batch` is given, the run is then repeated to add its files,
+    /// unless it ends its process, since it might hang.
     ///
     /// # Errors
     ///
     /// If the bundle cannot be written.
     pub(crate) fn write_early(&self, failure: &Failure, subjects: &[Subject<'_>], batch: Option<&Batch>) -> Result<()> {
-        let (place, mut early) = (self.directory.join(name(failure)), self.early.borrow_mut());
-        let Some(subject) = subject_of(failure, subjects).filter(|_| !early.contains_key(&place)) else {
+        let place = self.directory.join(name(failure));
+        let mut early = self.early.borrow_mut();
+        let Some(subject) = subject_of(failure, subjects) else { return Ok(()) };
+        if early.contains_key(&place) {
             return Ok(());
-        };
+        }
+
         let new = begin(&self.directory, subject)?;
         let note = "The sweep ended before it had written the files of the run.";
-        fs::write(new.path().join("README.md"), readme(failure, &place, new.path(), Some(note), false))?;
+        let has_run = false;
+        fs::write(new.path().join("README.md"), readme(failure, &place, new.path(), Some(note), has_run))?;
         replace(new, &place, &self.directory)?;
-        if let Some(batch) = batch.filter(|_| !failure.kind.ends_process()) {
+        if let Some(batch) = batch
+            && !failure.kind.ends_process()
+        {
             bundle(&self.directory, &place, failure, subject, batch, None)?;
         }
-        early.extend(version_of(&place).map(|version| (place, version)));
+        if let Some(version) = version_of(&place) {
+            early.insert(place, version);
+        }
         Ok(())
     }
 }
@@ -162,7 +177,8 @@ fn name(failure: &Failure) -> String {
     format!("{slug}-{hash:08x}")
 }
 
-/// Writes one bundle. Returns the difference if the run did not repeat.
+/// Repeats the run of a failure, and writes its bundle to `place` in the directory `out`. Returns a message if the run
+/// could not be repeated, was different, or its programs could not be stored.
 fn bundle(
     out: &Path,
     place: &Path,
@@ -181,27 +197,26 @@ fn bundle(
     let tasks = [subject.task()];
     let runners = batch.runners(&tasks)?;
     let worker = runners.remote(&batch.stop);
-    let (note, has_run) = match failure.seed {
-        seed if failure.kind.ends_process() => {
-            let note = match worker {
-                Some(mut worker) => {
-                    worker.write_partial(Run { scenario: 0, seed }, run.path());
-                    "The run terminates its process or exceeds a limit: its trace and its history are partial."
-                }
-                None => {
-                    "The run terminates its process or exceeds a limit, so it was not repeated here: there is no \
-                     trace, no \
-                     history and no frozen run."
-                }
-            };
-            for file in partial::FILES.map(|file| (run.path().join(file), directory.join(file))) {
-                if file.0.exists() {
-                    fs::rename(file.0, file.1)?;
-                }
+    let seed = failure.seed;
+    let (note, has_run) = if failure.kind.ends_process() {
+        let note = match worker {
+            Some(mut worker) => {
+                worker.write_partial(Run { scenario: 0, seed }, run.path());
+                "The run terminates its process or exceeds a limit: its trace and its history are partial."
             }
-            (Some(note.to_owned()), false)
+            None => {
+                "The run terminates its process or exceeds a limit, so it was not repeated here: there is no trace, no \
+                 history and no frozen run."
+            }
+        };
+        for file in partial::FILES {
+            if run.path().join(file).exists() {
+                fs::rename(run.path().join(file), directory.join(file))?;
+            }
         }
-        seed => match write_run(worker, &tasks[0], seed, run.path()) {
+        (Some(note.to_owned()), false)
+    } else {
+        match write_run(worker, &tasks[0], seed, run.path()) {
             Err(_) if batch.stop.is_interrupted() => return Ok(None),
             Err(error) => (Some(format!("The run could not be repeated: {error}")), false),
             Ok(report) => {
@@ -212,15 +227,19 @@ fn bundle(
                     fs::rename(run.path().join(DETAILS), directory.join(DETAILS))?;
                 }
                 let others: Vec<PathBuf> = bundles_in(out);
-                let not_kept = bundled::write(directory, tasks[0].system, &report, &others).err();
-                let not_kept = not_kept.map(|error| format!("The programs could not be stored: {error:#}."));
-                (not_kept.or_else(|| difference(failure, &report)), true)
+                let note = match bundled::write(directory, tasks[0].system, &report, &others) {
+                    Ok(()) => difference(failure, &report),
+                    Err(error) => Some(format!("The programs could not be stored: {error:#}.")),
+                };
+                (note, true)
             }
-        },
+        }
     };
     drop(run);
+
     fs::write(directory.join("README.md"), readme(failure, place, directory, note.as_deref(), has_run))?;
     replace(new, place, out)?;
+    // The note about a run that ends its process is expected, and is not an error of the sweep.
     Ok(note.filter(|_| !failure.kind.ends_process()))
 }
 
@@ -232,6 +251,7 @@ fn write_run(worker: Option<Remote<'_>>, task: &Task<'_>, seed: u64, directory: 
     }
 }
 
+/// Describes how the repeated run differs from the failure that the sweep has seen, if it does.
 fn difference(failure: &Failure, report: &Report) -> Option<String> {
     let again = report.failure.as_ref();
     let what = if again.map(|again| &again.identity) != Some(&failure.identity) {
@@ -250,6 +270,7 @@ fn difference(failure: &Failure, report: &Report) -> Option<String> {
     ))
 }
 
+/// The README of a bundle whose files are still in `directory`, and will be moved to `place`.
 fn readme(failure: &Failure, place: &Path, directory: &Path, note: Option<&str>, has_run: bool) -> String {
     let Failure { signature, system, scenario, seed, explanation, replay, .. } = failure;
     let mut text = format!("# {}\n\nSystem {system}, scenario {}, seed {seed}. ", code(signature), code(scenario));

@@ -1,9 +1,9 @@
-//! Findings that do not fail a sweep.
+//! The section "needs attention" of a sweep's summary, with the findings that do not fail the sweep.
 
 use owo_colors::OwoColorize;
 
 use crate::base::text::{clipped, count};
-use crate::sweep::summary::{Secondary, Summary};
+use crate::sweep::summary::{Secondary, Summary, Unmet};
 use crate::sweep::totals::MAX_HANGS;
 
 /// Without `--verbose`, a longer list is only counted.
@@ -12,8 +12,8 @@ const MAX_ITEMS: usize = 2;
 /// The most bytes of an item.
 const ITEM_BYTES: usize = 1000;
 
-/// Sharing a setup costs variety, so it is not suggested unless a sweep has spent this long on the setups of a
-/// scenario.
+/// Seeds that share a setup phase are less varied, so sharing is suggested only if a sweep has spent this long on the
+/// setups of one scenario.
 const SLOW_SETUPS_SECONDS: f64 = 20.0;
 
 /// Findings of one kind.
@@ -33,9 +33,10 @@ struct Topic {
 /// At most [`MAX_ITEMS`] lines for each kind of finding, or with `is_verbose` all. A sweep of several systems is an
 /// overview, which has the routine findings only with `is_verbose`.
 pub(super) fn text(summary: &Summary, is_verbose: bool) -> String {
-    let (mut text, mut is_shortened) = (String::new(), false);
+    let mut text = String::new();
+    let mut is_shortened = false;
     let is_overview = summary.systems.len() > 1 && !is_verbose;
-    let is_shown = |topic: &Topic| !(topic.items.is_empty() || is_overview && topic.is_routine);
+    let is_shown = |topic: &Topic| !(topic.items.is_empty() || (is_overview && topic.is_routine));
     for Topic { noun, what, items, most, .. } in topics(summary).into_iter().filter(is_shown) {
         let items: Vec<String> = items.iter().map(|item| clipped(ITEM_BYTES, item).replace('\n', " ")).collect();
         if items.len() <= most {
@@ -43,8 +44,11 @@ pub(super) fn text(summary: &Summary, is_verbose: bool) -> String {
             continue;
         }
         text += &format!("  {} {what}\n", count(items.len() as u64, noun));
-        text.extend(items.iter().filter(|_| is_verbose).map(|item| format!("    {item}\n")));
-        is_shortened = !is_verbose;
+        if is_verbose {
+            text.extend(items.iter().map(|item| format!("    {item}\n")));
+        } else {
+            is_shortened = true;
+        }
     }
     let hint = if is_shortened { " (--verbose shows the lists)" } else { "" };
     if text.is_empty() { text } else { format!("{}{hint}\n{text}", "needs attention".yellow().bold()) }
@@ -61,7 +65,7 @@ fn topics(summary: &Summary) -> [Topic; 11] {
         let vacuous = row.vacuous.as_ref()?;
         Some(format!("{}: {} ({}): {}", row.path, vacuous.share_of(row.counts.runs), vacuous.signature, vacuous.replay))
     });
-    // Failures end their runs early, and the section of a vacuous scenario says more.
+    // Skip scenarios with failures, whose runs end early, and mostly vacuous ones, which have a section of their own.
     let unsuccessful = rows().filter(|row| row.counts.failed == 0 && !row.is_mostly_vacuous).flat_map(|row| {
         row.kinds_without_success().map(|kind| format!("{}: no `{kind}` succeeded in any run", row.path))
     });
@@ -72,10 +76,9 @@ fn topics(summary: &Summary) -> [Topic; 11] {
     let declared = rows()
         .filter(|row| !row.is_mostly_vacuous)
         .filter_map(|row| Some(format!("{}: {} (counted as passed)", row.path, row.declared()?)));
-    let not_yet = |too_short: bool| {
-        let unmet = summary.not_yet.iter().filter(|unmet| unmet.too_short == too_short);
-        unmet.map(|unmet| format!("{}: {}", unmet.scenario, unmet.explanation)).collect()
-    };
+    let (too_short, not_met): (Vec<&Unmet>, Vec<&Unmet>) = summary.not_yet.iter().partition(|unmet| unmet.too_short);
+    let explained =
+        |all: Vec<&Unmet>| all.iter().map(|unmet| format!("{}: {}", unmet.scenario, unmet.explanation)).collect();
     let slow_setups = rows().filter(|row| row.setup_seconds > (row.run_seconds / 2.0).max(SLOW_SETUPS_SECONDS));
     let slow_setups = slow_setups.map(|row| {
         let percent = (100.0 * row.setup_seconds / row.run_seconds).min(100.0);
@@ -94,8 +97,8 @@ fn topics(summary: &Summary) -> [Topic; 11] {
         topic("warning", "about the systems", warnings.collect()),
         topic("violation", "seen only after another one in the same run", later.collect()),
         routine("scenario", "with declared or known failures, which count as passed", declared.collect()),
-        routine("expectation", "of [expect.sweep] not enforced: the sweep is too short", not_yet(true)),
-        topic("expectation", "of [expect.sweep] not met so far, and not enforced", not_yet(false)),
+        routine("expectation", "of [expect.sweep] not enforced: the sweep is too short", explained(too_short)),
+        topic("expectation", "of [expect.sweep] not met so far, and not enforced", explained(not_met)),
         topic("scenario", "whose setup takes most of the time, and could be shared", slow_setups.collect()),
         Topic { most: 0, ..routine("probe", "never held in any run", never.collect()) },
         Topic {

@@ -25,12 +25,12 @@ pub(super) fn sections(all: &[ExecutableCoverage], width: usize, is_verbose: boo
         return vec![format!("{}\n", "no code coverage: no finished run has started an executable".yellow())];
     };
     if is_verbose {
-        let section = |it: &&ExecutableCoverage| headline(it) + &details(it, width, true) + &caveats(&[it]);
+        let section = |it: &&ExecutableCoverage| headline(it) + &details(it, width, is_verbose) + &caveats(&[it]);
         return all.iter().map(section).collect();
     }
     let mut text = headline(first);
     if first.runtime.is_none() {
-        text += &details(first, width, false);
+        text += &details(first, width, is_verbose);
     }
     if !others.is_empty() {
         let shown = others.iter().take(OTHERS).map(|it| format!("{} {}", it.name, percent(it.blocks)));
@@ -41,7 +41,7 @@ pub(super) fn sections(all: &[ExecutableCoverage], width: usize, is_verbose: boo
     vec![format!("{text}{}{}\n", caveats(&all), hint.dimmed())]
 }
 
-/// A share is rounded so that `0%` means none, and `100%` all.
+/// Formats a share as a percentage, rounded so that `0%` means exactly none and `100%` exactly all.
 fn percent(Share { reached, total }: Share) -> String {
     match (100 * reached).checked_div(total) {
         None => "-".to_owned(),
@@ -52,7 +52,8 @@ fn percent(Share { reached, total }: Share) -> String {
 
 fn headline(executable: &ExecutableCoverage) -> String {
     let ExecutableCoverage { blocks, functions, lines, .. } = *executable;
-    let shares = [(blocks, "block"), (functions, "function"), (lines, "line")].into_iter().filter(|it| it.0.total > 0);
+    let shares =
+        [(blocks, "block"), (functions, "function"), (lines, "line")].into_iter().filter(|(share, _)| share.total > 0);
     let shares =
         Vec::from_iter(shares.map(|(share, noun)| format!("{} of {}", percent(share), count(share.total, noun))));
     let shares = if shares.is_empty() { "no function can be measured".to_owned() } else { shares.join(", ") };
@@ -76,9 +77,10 @@ fn details(executable: &ExecutableCoverage, width: usize, is_verbose: bool) -> S
 
 /// A table of the packages of a Go executable, or of the source files of any other.
 fn groups(executable: &ExecutableCoverage, width: usize, is_verbose: bool) -> String {
-    let (noun, mut groups): (_, Vec<&Group>) = match executable.by_package.is_empty() {
-        true => ("file", executable.by_file.iter().map(|file| &file.group).collect()),
-        false => ("package", executable.by_package.iter().collect()),
+    let (noun, mut groups): (_, Vec<&Group>) = if executable.by_package.is_empty() {
+        ("file", executable.by_file.iter().map(|file| &file.group).collect())
+    } else {
+        ("package", executable.by_package.iter().collect())
     };
     let all = groups.len();
     if !is_verbose {
@@ -89,10 +91,8 @@ fn groups(executable: &ExecutableCoverage, width: usize, is_verbose: bool) -> St
     if groups.is_empty() {
         return String::new();
     }
-    let title = match groups.len() == all {
-        true => noun.to_owned(),
-        false => format!("{} of {}", groups.len(), count(all as u64, noun)),
-    };
+    let title =
+        if groups.len() == all { noun.to_owned() } else { format!("{} of {}", groups.len(), count(all as u64, noun)) };
     let rows = groups.iter().map(|Group { name, blocks, functions, .. }| {
         let figures = [blocks.total.to_string(), percent(*blocks), functions.total.to_string(), percent(*functions)];
         [name.clone()].into_iter().chain(figures).map(Cell::new).collect()
@@ -102,13 +102,16 @@ fn groups(executable: &ExecutableCoverage, width: usize, is_verbose: bool) -> St
 
 /// The functions that no run has entered, the largest first.
 fn never_entered(executable: &ExecutableCoverage, width: usize, is_verbose: bool) -> String {
-    // An address tells little, so it is listed only if there is nothing else.
+    // A function without a symbol has only an address, so it is listed only if no function has a name.
     let has_names = executable.by_function.iter().any(|function| function.is_named);
     let is_listed = |it: &&FunctionCoverage| !it.entered && (is_verbose || it.is_own && it.is_named == has_names);
     let mut functions = Vec::from_iter(executable.by_function.iter().filter(is_listed));
     functions.sort_by_key(|function| Reverse(function.bytes));
+    if functions.is_empty() {
+        return String::new();
+    }
+
     let title = match &executable.project {
-        _ if functions.is_empty() => return String::new(),
         _ if is_verbose => "functions that were never entered".to_owned(),
         Some(project) => format!("the largest functions in {project} that were never entered"),
         None => "the largest functions that were never entered".to_owned(),

@@ -45,28 +45,35 @@ fn scenarios(rows: &[ScenarioRow], width: usize) -> String {
 
 fn counters(summary: &Summary, registry: &Registry<'_>, width: usize) -> String {
     let descriptions = registry.entries().iter().map(|entry| &entry.description);
-    let events: BTreeSet<&str> =
+    let event_names: BTreeSet<&str> =
         descriptions.flat_map(|description| &description.events).map(|event| event.name.as_str()).collect();
-    let mut groups = [("faults", vec![]), ("effects", vec![]), ("operations", vec![]), ("events", vec![])];
+    let mut faults = Vec::new();
+    let mut effects = Vec::new();
+    let mut operations = Vec::new();
+    let mut events = Vec::new();
     for (name, times) in &summary.counters {
         let group = match name.as_str() {
-            name if Kind::<()>::NAMES.contains(&name) => 0,
-            name if events.contains(name) => 3,
-            name if ["program.", "antithesis.", "maelstrom."].iter().any(|start| name.starts_with(start)) => 3,
-            name if OPERATIONS.contains(&name) => 2,
-            // Already among the faults and in `ops_ok`; `--json` has them apart.
+            name if Kind::<()>::NAMES.contains(&name) => &mut faults,
+            name if event_names.contains(name) => &mut events,
+            name if ["program.", "antithesis.", "maelstrom."].iter().any(|start| name.starts_with(start)) => {
+                &mut events
+            }
+            name if OPERATIONS.contains(&name) => &mut operations,
+            // These are already included in the faults and in `ops_ok`. `--json` lists them separately.
             name if name.starts_with("op.") || name.starts_with("rule.") => continue,
             name if summary.sometimes.contains_key(name) => continue,
             // Declared and known failures have their own section.
             name if name == DECLARED || name.starts_with(KNOWN) || name.starts_with(RATED) => continue,
-            _ => 1,
+            _ => &mut effects,
         };
-        groups[group].1.push(format!("{name} {times}"));
+        group.push(format!("{name} {times}"));
     }
+    if faults.is_empty() {
+        faults.push("none".to_owned());
+    }
+
     let mut text = format!("{}\n", "counters".bold());
-    if groups[0].1.is_empty() {
-        groups[0].1.push("none".to_owned());
-    }
+    let groups = [("faults", faults), ("effects", effects), ("operations", operations), ("events", events)];
     for (title, words) in groups.into_iter().filter(|(_, words)| !words.is_empty()) {
         text += &text::list(width, title, COLUMN, words, ", ");
     }

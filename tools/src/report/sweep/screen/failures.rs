@@ -24,7 +24,7 @@ const MAX_UNMET: usize = 4;
 /// Without `--verbose`, this many failures of the harness are shown.
 const MAX_HARNESS_FAILURES: usize = 2;
 
-/// The lines that explain a run that has reached a limit: the cause, the place, and three of its profile.
+/// The number of lines shown for a run that has reached a limit: the cause, the place, and three lines of its profile.
 const LIMIT_LINES: usize = 5;
 
 /// The sections, of which some may be empty.
@@ -114,6 +114,7 @@ fn absent(summary: &Summary, most: usize) -> String {
     if text.is_empty() { text } else { format!("{}\n{text}", "earlier bugs".bold()) }
 }
 
+/// Wraps a text to `width`, indented by four columns.
 fn paragraph(text: &str, width: usize) -> String {
     text::list(width, "", 4, text.split(' ').map(str::to_owned), " ")
 }

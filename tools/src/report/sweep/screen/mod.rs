@@ -42,13 +42,17 @@ pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_
 fn systems(summary: &Summary, width: usize) -> String {
     let has_failed = summary.scenarios.iter().any(|row| row.counts.failed > 0);
     let mut titles = vec!["system", "runs"];
-    titles.extend(has_failed.then_some("failed"));
+    if has_failed {
+        titles.push("failed");
+    }
     titles.extend(["faults", "operations", "consistency", "recovery", "balance"]);
     let rows = summary.systems.iter().map(|(name, system)| {
         let rows = || summary.scenarios.iter().filter(|row| row.system == *name);
         let sum = |of: fn(&ScenarioRow) -> u64| rows().map(of).sum::<u64>();
         let mut cells = vec![Cell::new(name), Cell::new(sum(|row| row.counts.runs))];
-        cells.extend(has_failed.then(|| colored(sum(|row| row.counts.failed), Color::Red)));
+        if has_failed {
+            cells.push(colored(sum(|row| row.counts.failed), Color::Red));
+        }
         cells.extend([sum(ScenarioRow::faults), sum(ScenarioRow::operations)].map(Cell::new));
         cells.extend(system.metrics.headlines().map(Cell::new));
         cells
@@ -56,7 +60,8 @@ fn systems(summary: &Summary, width: usize) -> String {
     numbers(&titles, rows, width) + &format!("{}\n", metrics::HEADLINES.dimmed())
 }
 
-/// What the challenges of Gossip Glomers grade, under Maelstrom's names.
+/// For Maelstrom scenarios, the figures by which the Gossip Glomers challenges are graded, under Maelstrom's names for
+/// them.
 fn messages(summary: &Summary) -> Option<String> {
     let rows = summary.scenarios.iter().filter(|row| row.system == "maelstrom");
     let operations: u64 = rows.map(ScenarioRow::operations).sum();
@@ -87,8 +92,8 @@ fn numbers(titles: &[&str], rows: impl Iterator<Item = Vec<Cell>>, width: usize)
     table::lines(table, width)
 }
 
-/// After a sweep of several systems has passed, which is usually a user's first one: a command that finds the planted
-/// bug that needs the fewest seeds.
+/// Suggests a command that finds a planted bug, the one that needs the fewest seeds. This is done only after a sweep of
+/// several systems has passed, which is usually a user's first sweep.
 fn next_step(summary: &Summary, registry: &Registry<'_>) -> Option<String> {
     if summary.systems.len() < 2 || summary.verdict().exit() != Exit::Passed {
         return None;

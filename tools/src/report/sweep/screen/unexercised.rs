@@ -8,11 +8,15 @@ use crate::sweep::unexercised::{Features, Unexercised};
 /// A sweep of one system names up to this many features of each kind even without `--verbose`.
 const MAX_NAMED: usize = 2;
 
-/// With `is_verbose`, their names for each system. Otherwise one line with their numbers, if the sweep has one system.
-/// A sum over several systems would count each kind of fault many times, and would tell nobody what to change.
+/// With `is_verbose`, lists the unexercised features of each system. Otherwise it only counts them, and only if the
+/// sweep has one system. A sum over several systems would count each kind of fault many times, and would not show what
+/// to change.
 pub(super) fn text(Unexercised(systems): &Unexercised, width: usize, is_verbose: bool) -> String {
     if !is_verbose {
-        return systems.values().next().filter(|_| systems.len() == 1).map_or(String::new(), numbers);
+        return match systems.values().next() {
+            Some(features) if systems.len() == 1 => numbers(features),
+            _ => String::new(),
+        };
     }
     if systems.values().flat_map(Features::lists).all(|(_, names)| names.is_empty()) {
         return String::new();
@@ -29,7 +33,8 @@ pub(super) fn text(Unexercised(systems): &Unexercised, width: usize, is_verbose:
 
 /// The line for one system; nothing if it has exercised everything.
 fn numbers(features: &Features) -> String {
-    let (mut totals, mut hint) = (Vec::new(), "");
+    let mut totals = Vec::new();
+    let mut hint = "";
     for (noun, (_, names)) in ["operation", "setting", "fault kind"].into_iter().zip(features.lists()) {
         let total = count(names.len() as u64, noun);
         match names.len() {
