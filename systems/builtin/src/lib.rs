@@ -51,12 +51,17 @@ pub fn of(draft: &Draft) -> Option<Box<dyn DynSystem>> {
     SYSTEMS.iter().find(|(known, _)| *known == name).map(|(_, read)| read(draft.source().text()))
 }
 
-/// The type of a system holds the keys of `[system]` that are the same for all seeds. It accepts any value for them,
-/// because invalid values are reported when the parameters are read.
+/// Creates the system `S` from the table `[system]` of a scenario.
+///
+/// `S` holds only the keys that are the same for all seeds. If they cannot be read, the result is the default system,
+/// because invalid values are reported later, when the parameters are read.
 fn read<S: System + Default + DeserializeOwned>(text: &str) -> Box<dyn DynSystem> {
     #[derive(Deserialize)]
     struct File<S> {
         system: S,
     }
-    Box::new(toml::from_str(text).map_or_else(|_| S::default(), |file: File<S>| file.system))
+    match toml::from_str::<File<S>>(text) {
+        Ok(file) => Box::new(file.system),
+        Err(_) => Box::new(S::default()),
+    }
 }

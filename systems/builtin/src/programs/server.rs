@@ -1,4 +1,7 @@
-//! What runs on a server.
+//! What runs on a server: the preparation of its disk, its program, and the watcher of that program's output.
+//!
+//! This module also counts the starts of each server, from which the final workloads learn which servers must still
+//! serve after the heal.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -25,13 +28,13 @@ const LAST_LINES: usize = 5;
 const START_LIMIT: u32 = 5;
 
 thread_local! {
-    // Each run has a thread of its own, and a fault can give a node other parameters.
+    // Each run has a thread of its own. `Params` cannot hold this, since a fault can give a node other parameters.
     static STARTS: RefCell<BTreeMap<NodeId, Starts>> = RefCell::default();
 }
 
 #[derive(Clone, Copy, Default)]
 struct Starts {
-    /// The time of the last one, in virtual nanoseconds.
+    /// The time of the last start, in virtual nanoseconds.
     last_ns: u64,
     since_heal: u32,
 }
@@ -45,13 +48,13 @@ pub(crate) fn booted_ns(server: NodeId) -> u64 {
     starts_of(server).last_ns
 }
 
-/// Whether a server keeps exiting although all faults are over. That is its right if its disk has failed, because the
+/// Whether a server keeps exiting after the heal, and has had a disk fault. That is permitted, because its only
 /// alternative may be to serve wrong data.
 fn refuses_to_start(server: NodeId) -> bool {
     starts_of(server).since_heal > START_LIMIT && has_had_disk_fault(server)
 }
 
-/// Whether a server need not serve after the heal.
+/// Whether a server is permanently down, and so need not serve after the heal.
 pub(crate) fn is_lost(server: NodeId) -> bool {
     has_failed_permanently(server) || refuses_to_start(server)
 }
@@ -61,7 +64,8 @@ pub(crate) fn surviving(params: &Params) -> Vec<&Node> {
     params.servers().into_iter().filter(|server| !is_lost(server.id)).collect()
 }
 
-/// Completes when half of the servers of a role are lost because some of them refuse to start.
+/// Completes when a server refuses to start, and at least half of the servers of its role are lost. The others then
+/// have no majority, and cannot be expected to serve.
 pub(crate) async fn too_many_refuse(params: &Params) {
     let servers = || params.nodes().iter().filter(|node| node.role != CLIENT);
     if !servers().any(|server| has_had_disk_fault(server.id)) {
@@ -76,32 +80,42 @@ pub(crate) async fn too_many_refuse(params: &Params) {
     }
 }
 
-/// The code of a server.
+/// The code that a server runs at each boot.
 pub(crate) async fn serve(params: Rc<Params>) {
     let this = node::this();
     STARTS.with_borrow_mut(|starts| {
         let starts = starts.entry(this).or_default();
         starts.last_ns = history::now_ns();
-        starts.since_heal += u32::from(quiet_time_left().is_some());
+        if quiet_time_left().is_some() {
+            starts.since_heal += 1;
+        }
     });
     if refuses_to_start(this) {
         note_hint(format!("{} refuses to start after a fault of its disk, and is left down", this.name()));
         return pending().await;
     }
+
     setup::prepare(&params).await;
-    let (server, role) = (params.program(), params.this().role.clone());
+    let server = params.program();
+    let role = params.this().role.clone();
     let (ready_sender, ready_lines) = mpsc::unbounded_channel();
     if !params.roles[&role].after_start.is_empty() {
         task::spawn(setup::after_starts(params.clone(), ready_lines));
     }
+
     let watcher = move |line: &str, _| {
-        let is_ready = matches!(&params.roles[&role].ready, Some(Ready::Line(pattern)) if search::captures(&pattern.0, line).is_some());
+        let is_ready = match &params.roles[&role].ready {
+            Some(Ready::Line(pattern)) => search::captures(&pattern.0, line).is_some(),
+            Some(Ready::Port(_)) | None => false,
+        };
         if is_ready || setup_time_left().is_some() {
             let mut starts = params.starts.borrow_mut();
             let start = starts.entry(this).or_default();
             start.is_ready |= is_ready;
             start.last_lines.push_back(line.to_owned());
-            start.last_lines.drain(..start.last_lines.len().saturating_sub(LAST_LINES));
+            if start.last_lines.len() > LAST_LINES {
+                start.last_lines.pop_front();
+            }
         }
         if is_ready {
             _ = ready_sender.send(());

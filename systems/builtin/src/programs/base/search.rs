@@ -10,16 +10,20 @@ pub(crate) fn captures<'t>(regex: &Regex, text: &'t str) -> Option<Captures<'t>>
     regex.captures_at(text, text.find(literal_prefix(regex.as_str()))?)
 }
 
-/// A text with which every match of a pattern begins. It may be empty.
+/// Returns a text with which every match of a pattern begins. It may be empty.
 fn literal_prefix(pattern: &str) -> &str {
-    // An alternative may begin otherwise. It would take a parser to tell whether the bar is inside a group.
+    // Another alternative may begin differently. It would take a parser to tell whether the `|` is inside a group.
     if pattern.contains('|') {
         return "";
     }
     let is_special = |character: char| r"\.+*?()[]{}^$".contains(character);
     let (literal, rest) = pattern.split_at(pattern.find(is_special).unwrap_or(pattern.len()));
-    let is_last_optional = rest.starts_with(['*', '?', '{']);
-    if is_last_optional { &literal[..literal.char_indices().last().map_or(0, |(at, _)| at)] } else { literal }
+    if !rest.starts_with(['*', '?', '{']) {
+        return literal;
+    }
+    // The quantifier may make the last character optional.
+    let last_offset = literal.char_indices().last().map_or(0, |(at, _)| at);
+    &literal[..last_offset]
 }
 
 #[cfg(test)]

@@ -1,4 +1,6 @@
-//! Texts with placeholders.
+//! Texts with placeholders, such as `--peers={peers:7000}`, which are filled in for each node and each request.
+//!
+//! "Placeholders" in the book's page on programs describes the syntax.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +13,11 @@ use toml::Value;
 /// The role on which workloads run.
 pub(crate) const CLIENT: &str = "client";
 
-/// The placeholders that each node has. The last three are lists.
+/// The placeholders that each node has.
 const OF_NODE: [&str; 6] = ["index", "name", "ip", "nodes", "peers", "servers"];
+
+/// Those among them that stand for a list of nodes.
+const LISTS: [&str; 3] = ["nodes", "peers", "servers"];
 
 /// The placeholders that requests can have.
 const OF_REQUEST: [&str; 9] = ["key", "value", "old", "from", "id", "host", "port", "body", "length"];
@@ -23,7 +28,7 @@ pub(crate) struct Node {
     pub id: NodeId,
     pub name: String,
     pub role: String,
-    /// Its place within its role, from 0.
+    /// Its index within its role, from 0.
     pub index: usize,
 }
 
@@ -84,9 +89,10 @@ enum Part {
     Placeholder(Placeholder),
 }
 
-/// `{owner.word:each}`.
+/// A placeholder, whose full form is `{owner.word:each}`.
 #[derive(Clone)]
 struct Placeholder {
+    /// A node, a role, or a table of settings. By default, the placeholder is about the node of the scope.
     owner: Option<String>,
     word: String,
     /// The text for each node of a list, or a port.
@@ -106,12 +112,14 @@ impl From<Template> for String {
 }
 
 impl Template {
-    /// Braces that begin no placeholder, such as those of JSON, are text.
+    /// Parses a text. Braces that begin no placeholder, such as those of JSON, are kept as text.
     pub(crate) fn new(text: &str) -> Template {
-        let (mut parts, mut rest) = (Vec::new(), text);
+        let mut parts = Vec::new();
+        let mut rest = text;
         while let Some((before, after)) = rest.split_once('{') {
             let (part, after) = match Placeholder::parse(after) {
                 Some((placeholder, after)) => (Part::Placeholder(placeholder), after),
+                // Both `{` and the escape `{{` stand for one brace.
                 None => (Part::Text("{".to_owned()), after.strip_prefix('{').unwrap_or(after)),
             };
             parts.extend([Part::Text(before.to_owned()), part]);
@@ -152,12 +160,17 @@ impl Template {
         Some(unknown.unknown([].into_iter()))
     }
 
-    /// The text in a scope in which it has been validated.
+    /// Checks that the scope has a value for each placeholder.
+    pub(crate) fn validate(&self, scope: Scope<'_>) -> Result<(), Diagnostic> {
+        self.try_fill(scope, str::to_owned).map(drop)
+    }
+
+    /// Fills in the placeholders. This panics unless the text has been validated in such a scope.
     pub(crate) fn fill(&self, scope: Scope<'_>) -> String {
         self.try_fill(scope, str::to_owned).unwrap_or_else(|error| panic!("{} in `{}`", error.title, self.text))
     }
 
-    /// The text in a scope, with `escape` applied to the value of each placeholder.
+    /// Fills in the placeholders, with `escape` applied to the value of each.
     pub(crate) fn try_fill(&self, scope: Scope<'_>, escape: fn(&str) -> String) -> Result<String, Diagnostic> {
         let fill = |part: &Part| match part {
             Part::Text(text) => Ok(text.clone()),
@@ -174,38 +187,54 @@ impl Template {
 impl Placeholder {
     /// Reads what follows an opening brace, and returns the text after the closing one.
     fn parse(text: &str) -> Option<(Placeholder, &str)> {
-        let (name, rest) = text.split_at(text.find(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c))?);
-        let (owner, word) = name.rsplit_once('.').map_or((None, name), |(owner, word)| (Some(owner), word));
+        let name_len = text.find(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c))?;
+        let (name, rest) = text.split_at(name_len);
+        let (owner, word) = match name.rsplit_once('.') {
+            Some((owner, word)) => (Some(owner), word),
+            None => (None, name),
+        };
         if !is_word(word) || owner.is_some_and(|owner| !owner.starts_with(|c: char| c.is_ascii_alphabetic())) {
             return None;
         }
-        let placeholder = |each| Placeholder { owner: owner.map(str::to_owned), word: word.to_owned(), each };
-        let Some(rest) = rest.strip_prefix(':') else { return Some((placeholder(None), rest.strip_prefix('}')?)) };
-        let mut depth = 1;
-        let (each, rest) = rest.split_once(|c| {
-            depth += i32::from(c == '{') - i32::from(c == '}');
-            depth == 0
-        })?;
-        let each = Template::new(each);
-        (each.is_port() || OF_NODE[3..].contains(&word)).then(|| (placeholder(Some(each)), rest))
+
+        let (each, rest) = match rest.strip_prefix(':') {
+            Some(rest) => {
+                let (each, rest) = split_at_closing_brace(rest)?;
+                (Some(Template::new(each)), rest)
+            }
+            None => (None, rest.strip_prefix('}')?),
+        };
+        // Any placeholder can have a port, but only a list can have a text for each node.
+        if each.as_ref().is_some_and(|each| !each.is_port()) && !LISTS.contains(&word) {
+            return None;
+        }
+        Some((Placeholder { owner: owner.map(str::to_owned), word: word.to_owned(), each }, rest))
     }
 
+    /// Returns the text that replaces the placeholder. It is looked up among the values of the scope, then among the
+    /// settings, and then among the properties of the nodes.
     fn value(&self, scope: Scope<'_>) -> Result<String, Diagnostic> {
         let port = self.each.as_ref().filter(|each| each.is_port());
         let with_port = |value: String| port.map_or(value.clone(), |port| format!("{value}:{}", port.text));
         if let (None, Some(value)) = (&self.owner, scope.values.get(&self.word)) {
             return Ok(with_port(value.clone()));
         }
-        let whole_name = self.owner.as_ref().map_or(self.word.clone(), |table| format!("{table}.{}", self.word));
+
+        let whole_name = match &self.owner {
+            Some(table) => format!("{table}.{}", self.word),
+            None => self.word.clone(),
+        };
         if let Some(setting) = scope.settings.get(&whole_name) {
-            // A setting sees no others, so that there can be no cycle.
+            // A setting cannot refer to other settings, so that there can be no cycle.
             return setting.try_fill(Scope { settings: &Settings::new(), ..scope }, str::to_owned).map(with_port);
         }
+        // If the owner is a table of settings, it lacks this entry.
         let is_of_table = |name: &&String| name.split_once('.').map(|(table, _)| table) == self.owner.as_deref();
         if self.owner.is_some() && scope.settings.keys().any(|name| is_of_table(&name)) {
             let help = suggest(&whole_name, "settings", scope.settings.keys().filter(is_of_table).map(String::as_str));
             return Err(Diagnostic::error(format!("unknown placeholder `{whole_name}`")).help(help));
         }
+
         let owner = self.owner(scope)?;
         let is_listed: &dyn Fn(&&Node) -> bool = match self.word.as_str() {
             "index" => return Ok(with_port(owner.index.to_string())),
@@ -216,6 +245,7 @@ impl Placeholder {
             "servers" => &|node| node.role != CLIENT,
             _ => return Err(self.unknown(scope.values.keys().chain(scope.settings.keys()))),
         };
+
         let each = self.each.as_ref().filter(|each| !each.is_port());
         let item = |this: &Node| match each {
             Some(each) => each.try_fill(Scope { this, ..scope }, str::to_owned),
@@ -226,17 +256,35 @@ impl Placeholder {
         Ok(items.join(if has_separator { "" } else { "," }))
     }
 
-    /// The node that it is about. A role stands for its first node.
+    /// The node that the placeholder describes. A role stands for its first node.
     fn owner<'a>(&self, scope: Scope<'a>) -> Result<&'a Node, Diagnostic> {
-        self.owner.as_ref().map_or(Ok(scope.this), |owner| Ok(named(scope.nodes, owner)?[0]))
+        match &self.owner {
+            Some(owner) => Ok(named(scope.nodes, owner)?[0]),
+            None => Ok(scope.this),
+        }
     }
 
+    /// The error for an unknown word. It suggests the words of nodes and, if there is no owner, the `further` ones.
     fn unknown<'a>(&self, further: impl Iterator<Item = &'a String>) -> Diagnostic {
         let known = further.map(String::as_str).filter(|_| self.owner.is_none()).chain(OF_NODE);
         Diagnostic::error(format!("unknown placeholder `{}`", self.word))
             .label("write `{{` for a literal brace")
             .help(suggest(&self.word, "placeholders", known))
     }
+}
+
+/// Splits the text after an opening brace at the matching closing brace, which belongs to neither part.
+fn split_at_closing_brace(text: &str) -> Option<(&str, &str)> {
+    let mut depth = 1;
+    for (at, c) in text.char_indices() {
+        match c {
+            '{' => depth += 1,
+            '}' if depth == 1 => return Some((&text[..at], &text[at + 1..])),
+            '}' => depth -= 1,
+            _ => {}
+        }
+    }
+    None
 }
 
 fn is_word(text: &str) -> bool {

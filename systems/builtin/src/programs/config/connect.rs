@@ -1,4 +1,4 @@
-//! The table `connect` of the role `client`.
+//! The table `connect` of the role `client`: which servers the requests go to, and over which transport.
 
 use std::time::Duration;
 
@@ -7,6 +7,7 @@ use seedbed::Time;
 use seedbed::scenario::Diagnostic;
 use serde::{Deserialize, Serialize};
 
+use super::first_set;
 use super::request::{Place, Request, Requests};
 use crate::programs::base::template::{self, CLIENT, Node, Scope, Values};
 use crate::programs::wire::Command;
@@ -72,56 +73,67 @@ impl Default for Connect {
 impl Connect {
     /// The nodes that `server` names. The list is not empty.
     pub(crate) fn servers<'a>(&self, nodes: &'a [Node]) -> Result<Vec<&'a Node>, Diagnostic> {
-        let all: Vec<_> = nodes.iter().filter(|node| node.role != CLIENT).collect();
         match &self.server {
-            None => template::named(nodes, "server").or_else(|error| if all.is_empty() { Err(error) } else { Ok(all) }),
+            None => template::named(nodes, "server").or_else(|error| {
+                let all: Vec<_> = nodes.iter().filter(|node| node.role != CLIENT).collect();
+                if all.is_empty() { Err(error) } else { Ok(all) }
+            }),
             Some(Names::One(name)) => template::named(nodes, name),
             Some(Names::Many(names)) if names.is_empty() => Err(Diagnostic::error("expected a server, found none")),
             Some(Names::Many(names)) => {
-                Ok(names.iter().map(|name| template::named(nodes, name)).collect::<Result<Vec<_>, _>>()?.concat())
+                let mut servers = Vec::new();
+                for name in names {
+                    servers.extend(template::named(nodes, name)?);
+                }
+                Ok(servers)
             }
         }
     }
 
-    /// Checks its keys, which are below `table`. Returns the placeholders that a request on a connection has.
+    /// Checks this table, which is at the key `table`. Returns the placeholders that a connection provides to its
+    /// requests: `{host}`, `{port}` and the groups of the handshake.
     pub(crate) fn validate(&self, table: &str, scope: Scope<'_>) -> Result<Values, Diagnostic> {
         let at = |key: &'static str| move |error: Diagnostic| error.key(format!("{table}.{key}"));
         let server = self.servers(scope.nodes).map_err(at("server"))?[0];
         let scope = Scope { values: &Address { node: server, port: self.port }.values(), ..scope };
-        self.run.iter().try_for_each(|command| command.validate(scope)).map_err(at("run"))?;
-        for (key, pattern) in [("fail", &self.fail), ("unknown", &self.unknown)] {
-            pattern.iter().try_for_each(|pattern| pattern.compile(scope).map(drop)).map_err(at(key))?;
+        if let Some(command) = &self.run {
+            command.validate(scope).map_err(at("run"))?;
         }
-        if let Some(redirect) = &self.redirect
-            && !redirect.compile(scope).map_err(at("redirect"))?.capture_names().any(|name| name == Some("host"))
-        {
-            let help = "capture the other server with `(?<host>..)`, and optionally its port with `(?<port>..)`";
-            return Err(at("redirect")(Diagnostic::error("expected a group `host`, found none").help(help)));
+        for (key, pattern) in [("fail", &self.fail), ("unknown", &self.unknown)] {
+            if let Some(pattern) = pattern {
+                pattern.compile(scope).map_err(at(key))?;
+            }
+        }
+        if let Some(redirect) = &self.redirect {
+            let regex = redirect.compile(scope).map_err(at("redirect"))?;
+            if !regex.capture_names().any(|name| name == Some("host")) {
+                let help = "capture the other server with `(?<host>..)`, and optionally its port with `(?<port>..)`";
+                let error = Diagnostic::error("expected a group `host`, found none").help(help);
+                return Err(error.key(format!("{table}.redirect")));
+            }
         }
         self.handshake.validate(&format!("{table}.handshake"), Place::Handshake, self, scope)
     }
 
-    /// A key that matters only to requests.
+    /// The first key that is set and has an effect only if requests are sent.
     pub(crate) fn key_of_requests(&self) -> Option<&'static str> {
-        let keys = [
+        first_set([
             ("connect.run", self.run.is_some()),
             ("connect.handshake", !self.handshake.is_empty()),
             ("connect.redirect", self.redirect.is_some()),
             ("connect.fail", self.fail.is_some()),
             ("connect.unknown", self.unknown.is_some()),
-        ];
-        keys.into_iter().find_map(|(key, is_set)| is_set.then_some(key))
+        ])
     }
 
-    /// Whether the request can be sent with these settings. The key of an error begins at the request.
+    /// Checks that the request can be sent with these settings. The key of an error is relative to the request.
     pub(crate) fn check_transport(&self, request: &Request) -> Result<(), Diagnostic> {
-        let has_url = request
-            .http
-            .as_ref()
-            .is_some_and(|http| http.as_str().split(' ').nth(1).is_some_and(|it| it.starts_with("http://")));
+        let target = request.http.as_ref().and_then(|http| http.as_str().split(' ').nth(1));
+        let has_url = target.is_some_and(|target| target.starts_with("http://"));
+        let can_use_http = self.run.is_none() && (self.port.is_some() || has_url);
         let (key, help) = if request.send.is_some() && self.port.is_none() && self.run.is_none() {
             ("send", "set `connect.port` or `connect.run` in the role `client`")
-        } else if request.http.is_some() && (self.run.is_some() || self.port.is_none() && !has_url) {
+        } else if request.http.is_some() && !can_use_http {
             ("http", "set `connect.port` in the role `client`, and do not set `connect.run`")
         } else {
             return Ok(());
@@ -138,8 +150,12 @@ pub(crate) struct Address<'a> {
 }
 
 impl Address<'_> {
+    /// The placeholders `{host}` and `{port}`.
     pub(crate) fn values(self) -> Values {
-        let port = self.port.map(|port| ("port".to_owned(), port.to_string()));
-        [("host".to_owned(), self.node.name.clone())].into_iter().chain(port).collect()
+        let mut values = Values::from([("host".to_owned(), self.node.name.clone())]);
+        if let Some(port) = self.port {
+            values.insert("port".to_owned(), port.to_string());
+        }
+        values
     }
 }

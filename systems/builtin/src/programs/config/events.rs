@@ -1,4 +1,4 @@
-//! Lines of output that are events.
+//! The table `[system.events]`: patterns that turn the lines that programs print into events with fields.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +11,10 @@ use toml::{Table, Value};
 
 use crate::programs::base::search;
 
-/// The event of a role's `ready`.
+/// The built-in event that occurs when a server prints its `ready.line`.
 pub(crate) const READY: &str = "ready";
 
-/// The name in triggers and expectations.
+/// The name by which triggers and expectations refer to the event with this key in `[system.events]`.
 pub(crate) fn event_name(key: &str) -> String {
     format!("program.{key}")
 }
@@ -62,30 +62,39 @@ impl Event {
         self.groups().map(str::to_owned).chain(self.fields.keys().cloned()).collect()
     }
 
-    /// The fields of the event, if the line is one.
+    /// Returns the fields of the event, or `None` if the line does not match.
     fn read(&self, line: &str) -> Option<Table> {
         let mut fields = Table::new();
         if let Some(pattern) = &self.line {
             let captures = search::captures(&pattern.0, line)?;
-            let value = |text: &str| text.parse().map_or_else(|_| text.into(), Value::Integer);
-            fields
-                .extend(self.groups().filter_map(|name| Some((name.to_owned(), value(captures.name(name)?.as_str())))));
+            for name in self.groups() {
+                let Some(group) = captures.name(name) else { continue };
+                let value = match group.as_str().parse() {
+                    Ok(number) => Value::Integer(number),
+                    Err(_) => group.as_str().into(),
+                };
+                fields.insert(name.to_owned(), value);
+            }
         }
+
         if self.json.is_some() || !self.fields.is_empty() {
             let object = serde_json::from_str(line).ok().filter(Json::is_object)?;
-            let at = |key: &str| object.get(key).or_else(|| key.split('.').try_fold(&object, |at, key| at.get(key)));
-            if self.json.iter().flatten().any(|(key, wanted)| at(key) != Some(wanted)) {
+            if self.json.iter().flatten().any(|(key, wanted)| look_up(&object, key) != Some(wanted)) {
                 return None;
             }
-            let field = |(name, key): (&String, &String)| {
-                // TOML has no integers above 2^63, which hashes and ids often are.
-                let value = at(key).filter(|value| !value.is_null())?;
-                Some((name.clone(), Value::try_from(value).unwrap_or_else(|_| value.to_string().into())))
-            };
-            fields.extend(self.fields.iter().filter_map(field));
+            for (name, key) in &self.fields {
+                let Some(value) = look_up(&object, key).filter(|value| !value.is_null()) else { continue };
+                // TOML has no integers above 2^63, which hashes and ids often are. They become strings.
+                fields.insert(name.clone(), Value::try_from(value).unwrap_or_else(|_| value.to_string().into()));
+            }
         }
         Some(fields)
     }
+}
+
+/// Returns the value of a key in a JSON object. If there is no such key, its dots select fields of nested objects.
+fn look_up<'a>(object: &'a Json, key: &str) -> Option<&'a Json> {
+    object.get(key).or_else(|| key.split('.').try_fold(object, |inner, field| inner.get(field)))
 }
 
 /// Reports each event that a line printed by the running node matches.

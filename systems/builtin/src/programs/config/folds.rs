@@ -1,4 +1,5 @@
-//! Selectors, invariants and metrics that a scenario declares over its events.
+//! The selectors, invariants and metrics that a scenario declares. Each is a *fold*: it subscribes to some of the
+//! scenario's events, and updates a state of its own whenever one occurs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,16 +14,22 @@ use toml::{Table, Value};
 
 use super::events::event_name;
 
-/// An event that a declaration names, or a field of it, with the key that names it.
+/// A reference to an event, or to one of its fields. Validation checks that these exist.
 pub(crate) struct Use<'a> {
+    /// The key whose value is the reference.
     pub key: &'static str,
     pub event: &'a str,
     pub field: Option<&'a str>,
 }
 
-fn uses<'a>(key: &'static str, event: &'a str, field_key: &'static str, field: Option<&'a String>) -> Vec<Use<'a>> {
-    let field = field.map(|field| Use { key: field_key, event, field: Some(field) });
-    [Use { key, event, field: None }].into_iter().chain(field).collect()
+impl<'a> Use<'a> {
+    fn of_event(key: &'static str, event: &'a str) -> Use<'a> {
+        Use { key, event, field: None }
+    }
+
+    fn of_field(key: &'static str, event: &'a str, field: &'a str) -> Use<'a> {
+        Use { key, event, field: Some(field) }
+    }
 }
 
 /// A fault target that selects the nodes that have printed an event and have not crashed since.
@@ -37,7 +44,7 @@ pub(crate) struct Selector {
     highest: Option<String>,
 }
 
-/// The rank of each candidate of a [`Selector`].
+/// The nodes that a [`Selector`] may select, each with its value of the field `highest`, or with 0 if there is none.
 #[derive(Default)]
 pub(crate) struct Candidates(BTreeMap<NodeId, i64>);
 
@@ -50,13 +57,20 @@ impl Candidates {
 
 impl Selector {
     pub(crate) fn uses(&self) -> Vec<Use<'_>> {
-        let mut all = uses("event", &self.event, "highest", self.highest.as_ref());
-        all.extend(self.until.iter().map(|event| Use { key: "until", event, field: None }));
+        let mut all = vec![Use::of_event("event", &self.event)];
+        if let Some(field) = &self.highest {
+            all.push(Use::of_field("highest", &self.event, field));
+        }
+        if let Some(until) = &self.until {
+            all.push(Use::of_event("until", until));
+        }
         all
     }
 
     pub(crate) fn subscribe(&self, on: &mut On<Candidates>) {
-        on.fold::<Crashed>(|this, moment, _| _ = this.0.remove(&moment.node));
+        on.fold::<Crashed>(|this, moment, _| {
+            this.0.remove(&moment.node);
+        });
         on.note(|this, moment, _: &MainProcessKilled| {
             this.0.remove(&moment.node);
             Ok(())
@@ -69,7 +83,11 @@ impl Selector {
         }
         let highest = self.highest.clone();
         on.named(&event_name(&self.event), move |this, moment, fields| {
-            this.0.insert(moment.node, highest.as_ref().map_or(Ok(0), |field| number(fields, field))?);
+            let rank = match &highest {
+                Some(field) => number(fields, field)?,
+                None => 0,
+            };
+            this.0.insert(moment.node, rank);
             Ok(())
         });
     }
@@ -98,38 +116,46 @@ pub(crate) struct Invariant {
     pub never: bool,
 }
 
-/// What an [`Invariant`] has seen, each with its time.
+/// The state of an [`Invariant`]. Each rule uses one field. The last element of each tuple is the time of the event.
 #[derive(Default)]
 pub(crate) struct Seen {
+    /// For `one_node_per`: the first node that has printed each value.
     owners: BTreeMap<String, (NodeId, u64)>,
+    /// For `same`: the first value and its node, for each value of `per`.
     values: BTreeMap<String, (Value, NodeId, u64)>,
+    /// For `never_decreases`: the latest number of each node, for each value of `per`.
     numbers: BTreeMap<NodeId, BTreeMap<String, (i64, u64)>>,
 }
 
 impl Invariant {
     pub(crate) fn uses(&self) -> Vec<Use<'_>> {
-        let event = &self.event;
+        let mut all = vec![Use::of_event("event", &self.event)];
         let fields = [
             ("one_node_per", &self.one_node_per),
             ("same", &self.same),
             ("never_decreases", &self.never_decreases),
             ("per", &self.per),
         ];
-        let fields =
-            fields.into_iter().filter_map(|(key, field)| Some(Use { key, event, field: Some(field.as_ref()?) }));
-        [Use { key: "event", event, field: None }].into_iter().chain(fields).collect()
+        for (key, field) in fields {
+            if let Some(field) = field {
+                all.push(Use::of_field(key, &self.event, field));
+            }
+        }
+        all
     }
 
     /// Returns the error in its keys, if any.
     pub(crate) fn first_error(&self) -> Option<String> {
         let rules = [self.one_node_per.is_some(), self.same.is_some(), self.never_decreases.is_some(), self.never];
-        match rules.into_iter().filter(|is_set| *is_set).count() {
-            1 if self.volatile && self.never_decreases.is_none() => Some("`volatile` needs `never_decreases`".into()),
-            1 if self.per.is_some() && self.same.is_none() && self.never_decreases.is_none() => {
-                Some("`per` needs `same` or `never_decreases`".into())
-            }
-            1 => None,
-            n => Some(format!("expected one of `one_node_per`, `same`, `never_decreases` and `never`, found {n}")),
+        let count = rules.into_iter().filter(|is_set| *is_set).count();
+        if count != 1 {
+            Some(format!("expected one of `one_node_per`, `same`, `never_decreases` and `never`, found {count}"))
+        } else if self.volatile && self.never_decreases.is_none() {
+            Some("`volatile` needs `never_decreases`".into())
+        } else if self.per.is_some() && self.same.is_none() && self.never_decreases.is_none() {
+            Some("`per` needs `same` or `never_decreases`".into())
+        } else {
+            None
         }
     }
 
@@ -153,31 +179,37 @@ impl Invariant {
 
     fn check(&self, seen: &mut Seen, moment: &Moment, fields: &Table) -> Result<(), Violation> {
         let event = &self.event;
+        // This text is both the key in `seen` and a part of the explanation.
         let per = match &self.per {
             Some(field) => format!("{field} {} and ", value(fields, field)?),
             None => String::new(),
         };
-        let broken = if let Some(field) = &self.one_node_per {
+
+        let explanation = if let Some(field) = &self.one_node_per {
             let value = value(fields, field)?.to_string();
             let (owner, at) = *seen.owners.entry(value.clone()).or_insert((moment.node, moment.at_ns));
-            let is_shared = owner != moment.node;
-            is_shared.then(|| format!("`{event}` with {field} {value}, as on {} at {}", owner.name(), Stamp(at)))
+            if owner == moment.node {
+                return Ok(());
+            }
+            format!("`{event}` with {field} {value}, as on {} at {}", owner.name(), Stamp(at))
         } else if let Some(field) = &self.same {
             let now = value(fields, field)?;
             let (first, node, at) =
                 seen.values.entry(per.clone()).or_insert_with(|| (now.clone(), moment.node, moment.at_ns));
-            (first != now)
-                .then(|| format!("`{event}` with {per}{field} {now}, but {first} on {} at {}", node.name(), Stamp(*at)))
+            if first == now {
+                return Ok(());
+            }
+            format!("`{event}` with {per}{field} {now}, but {first} on {} at {}", node.name(), Stamp(*at))
         } else if let Some(field) = &self.never_decreases {
             let now = number(fields, field)?;
             let last = seen.numbers.entry(moment.node).or_default().insert(per.clone(), (now, moment.at_ns));
-            let higher = last.filter(|(before, _)| *before > now);
-            higher.map(|(before, at)| format!("`{event}` with {per}{field} {now}, after {before} at {}", Stamp(at)))
+            let Some((before, at)) = last.filter(|(before, _)| *before > now) else { return Ok(()) };
+            format!("`{event}` with {per}{field} {now}, after {before} at {}", Stamp(at))
         } else {
             let with: String = fields.iter().map(|(field, value)| format!(", {field} {value}")).collect();
-            Some(format!("`{event}` must never happen{}", with.replacen(',', ", but did with", 1)))
+            format!("`{event}` must never happen{}", with.replacen(',', ", but did with", 1))
         };
-        broken.map_or(Ok(()), |text| Err(Violation::new(text)))
+        Err(Violation::new(explanation))
     }
 }
 
@@ -216,16 +248,22 @@ pub(crate) struct Consistency {
     key: String,
 }
 
-/// The number of each write, and the nodes that have it.
+/// The state of a [`Consistency`]. It maps the key of each write to the id of its span, and to the nodes that have the
+/// write.
 #[derive(Default)]
 pub(crate) struct Writes(BTreeMap<String, (u64, BTreeSet<NodeId>)>);
 
 impl Metrics {
     pub(crate) fn uses(&self) -> Vec<Use<'_>> {
-        let mut all: Vec<_> = self.work.iter().map(|event| Use { key: "work", event, field: None }).collect();
+        let mut all = Vec::new();
+        if let Some(event) = &self.work {
+            all.push(Use::of_event("work", event));
+        }
         if let Some(Consistency { from, to, key }) = &self.consistency {
-            all.extend(uses("consistency.from", from, "consistency.key", Some(key)));
-            all.extend(uses("consistency.to", to, "consistency.key", Some(key)));
+            all.push(Use::of_event("consistency.from", from));
+            all.push(Use::of_field("consistency.key", from, key));
+            all.push(Use::of_event("consistency.to", to));
+            all.push(Use::of_field("consistency.key", to, key));
         }
         all
     }
@@ -243,10 +281,10 @@ impl Consistency {
         });
         let key = self.key.clone();
         on.named(&event_name(&self.to), move |Writes(writes), spans, moment, fields| {
-            if let Some((number, nodes)) = fields.get(&key).and_then(|write| writes.get_mut(&write.to_string()))
-                && nodes.insert(moment.node)
-                && nodes.len() == moment.group.nodes().len()
-            {
+            let Some(write) = fields.get(&key) else { return };
+            let Some((number, nodes)) = writes.get_mut(&write.to_string()) else { return };
+            let is_new = nodes.insert(moment.node);
+            if is_new && nodes.len() == moment.group.nodes().len() {
                 spans.end(moment, *number);
             }
         });

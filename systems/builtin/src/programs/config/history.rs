@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use seedbed::scenario::{Diagnostic, suggest};
 use serde::{Deserialize, Serialize};
 
+use super::first_set;
 use crate::programs::base::template::{Scope, Template};
 
 /// The model for a client whose output is not a history.
@@ -58,10 +59,9 @@ impl CheckSettings {
         self.checker() == Some(Checker::Linearizability)
     }
 
-    /// A key that describes only the output of a program.
+    /// The first key that is set and applies only to a history that a program prints.
     pub(crate) fn key_of_programs(&self) -> Option<&'static str> {
-        let keys = [("history.initial", self.initial.is_some()), ("history.independent", self.independent.is_some())];
-        keys.into_iter().find_map(|(key, is_set)| is_set.then_some(key))
+        first_set([("history.initial", self.initial.is_some()), ("history.independent", self.independent.is_some())])
     }
 
     pub(crate) fn is_eventual(&self) -> bool {
@@ -75,19 +75,24 @@ impl CheckSettings {
         Options { model, level, independent, initial, allow_negative_balances, ..Options::default() }
     }
 
-    /// Returns the error in its keys, if any.
-    pub(crate) fn first_error(&self) -> Option<Diagnostic> {
+    /// Checks that the model exists, and that the other keys apply to it.
+    pub(crate) fn validate(&self) -> Result<(), Diagnostic> {
         let options = self.options();
         if self.model == NONE {
-            return (options != Options::default())
-                .then(|| Diagnostic::error("the model `none` takes no other settings"));
-        } else if options.model.is_none() {
-            let help = suggest(&self.model, "models", Model::ALL.iter().map(|model| model.names()[0]).chain([NONE]));
-            return Some(Diagnostic::error(format!("unknown model `{}`", self.model)).help(help));
+            if options != Options::default() {
+                return Err(Diagnostic::error("the model `none` takes no other settings"));
+            }
+            return Ok(());
         }
-        match jepsen::History::default().check(&options).err()? {
-            jepsen::Error::Options { title, help } => Some(Diagnostic::error(title).help(help)),
-            error => Some(Diagnostic::error(error.to_string())),
+        if options.model.is_none() {
+            let help = suggest(&self.model, "models", Model::ALL.iter().map(|model| model.names()[0]).chain([NONE]));
+            return Err(Diagnostic::error(format!("unknown model `{}`", self.model)).help(help));
+        }
+        // The checker knows which options a model has, so it is given an empty history to check.
+        match jepsen::History::default().check(&options) {
+            Ok(_) => Ok(()),
+            Err(jepsen::Error::Options { title, help }) => Err(Diagnostic::error(title).help(help)),
+            Err(error) => Err(Diagnostic::error(error.to_string())),
         }
     }
 

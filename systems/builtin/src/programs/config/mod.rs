@@ -19,3 +19,15 @@ pub(crate) mod params;
 pub(crate) mod request;
 pub(crate) mod role;
 mod validation;
+
+use seedbed::scenario::Diagnostic;
+
+/// The error for a key that would be ignored. The caller adds the position of the key.
+fn no_effect(key: &str, why: &str) -> Diagnostic {
+    Diagnostic::error(format!("`{key}` has no effect here")).help(why)
+}
+
+/// Returns the first key that is set, given each key with whether it is.
+fn first_set<const N: usize>(keys: [(&'static str, bool); N]) -> Option<&'static str> {
+    keys.into_iter().find(|(_, is_set)| *is_set).map(|(key, _)| key)
+}

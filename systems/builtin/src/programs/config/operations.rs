@@ -8,7 +8,7 @@ use seedbed::scenario::Diagnostic;
 use serde::{Deserialize, Serialize};
 
 use super::connect::Connect;
-use super::request::{Place, Request, Requests};
+use super::request::{Place, Request, Requests, SAMPLE_VALUE};
 use crate::programs::base::template::{Scope, Values};
 
 const TABLE: &str = "roles.client.operations";
@@ -38,10 +38,11 @@ pub(crate) enum Kind {
 /// The operations of a model.
 pub(crate) struct ModelOperations {
     pub model: Model,
-    /// The operation that returns the state, or for a lock the one that ends a write.
+    /// The operation that returns the state, or `release` for a lock.
     pub read: Kind,
     /// A scenario needs at least one of these.
     pub writes: &'static [Kind],
+    /// The operations that a scenario may leave out.
     others: &'static [Kind],
 }
 
@@ -81,6 +82,7 @@ impl Kind {
         }
     }
 
+    /// The full key of its requests in `[system]`, for errors.
     pub(crate) fn key(self) -> String {
         format!("{TABLE}.{}", self.name())
     }
@@ -110,7 +112,7 @@ impl ModelOperations {
         MODELS.iter().find(|known| Some(known.model) == model)
     }
 
-    /// Whether the groups `version` and `revision` have their meaning in its operations.
+    /// Whether the groups `version` and `revision` are checked in the replies to its operations.
     pub(crate) fn has_numbers(&self) -> bool {
         matches!(self.model, Model::Kv | Model::Register | Model::Set)
     }
@@ -124,12 +126,12 @@ impl ModelOperations {
     }
 }
 
-/// What a number in a reply orders. The name of a group in the pattern selects it.
+/// A kind of sequence number that a server gives to writes. A pattern captures it in the group of the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Scale {
-    /// The values of one key.
+    /// It orders the values of one key.
     Version,
-    /// The changes of the whole store.
+    /// It orders the changes of the whole store.
     Revision,
 }
 
@@ -150,7 +152,8 @@ impl Scale {
     }
 }
 
-/// The scale by which the notifications of these requests are ordered.
+/// The scale by which the notifications of a `watch` are ordered: the revision if `each` captures one, or else the
+/// version.
 pub(crate) fn scale_of(requests: &Requests) -> Option<Scale> {
     let each = requests.iter().last()?.each.as_ref()?;
     Scale::ALL.into_iter().rfind(|scale| each.has_group(scale.name()))
@@ -186,24 +189,28 @@ impl Operations {
     /// Checks the table against a model. The scope has the placeholders of a connection.
     pub(crate) fn validate(&self, model: Option<Model>, connect: &Connect, scope: Scope<'_>) -> Result<(), Diagnostic> {
         let of_model = self.of_model(model)?;
-        // These two pass their groups on to the operations that follow them.
-        let opening = [Kind::Acquire, Kind::Begin].into_iter().filter(|kind| self.has(*kind));
+
+        // `acquire` and `begin` pass their groups on to the operations that follow them, so they are checked first.
+        let (opening, following): (Vec<Kind>, Vec<Kind>) =
+            self.0.keys().partition(|kind| matches!(kind, Kind::Acquire | Kind::Begin));
         let mut inherited = scope.values.clone();
-        for kind in opening.clone().chain(self.0.keys().copied().filter(|kind| !opening.clone().any(|it| it == *kind)))
-        {
-            let arguments = kind.arguments().iter().chain(&["id"]).map(|word| ((*word).to_owned(), "1".to_owned()));
-            let values: Values = inherited.clone().into_iter().chain(arguments).collect();
-            let place = kind.place();
-            let after = self.0[&kind].validate(&kind.key(), place, connect, Scope { values: &values, ..scope })?;
+        for &kind in opening.iter().chain(&following) {
+            let mut values = inherited.clone();
+            for word in kind.arguments().iter().chain(&["id"]) {
+                values.insert((*word).to_owned(), SAMPLE_VALUE.to_owned());
+            }
+            let scope = Scope { values: &values, ..scope };
+            let after = self.0[&kind].validate(&kind.key(), kind.place(), connect, scope)?;
             self.check_effect(kind, of_model.model, &after).map_err(|error| error.key(kind.key()))?;
-            if matches!(kind, Kind::Acquire | Kind::Begin) {
+            if opening.contains(&kind) {
                 inherited = after;
             }
         }
         Ok(())
     }
 
-    /// The operations of the model, if the table has enough of its operations and no others.
+    /// Returns the operations of the model, after checking that the table has the required ones, and none that the
+    /// model lacks.
     fn of_model(&self, model: Option<Model>) -> Result<&'static ModelOperations, Diagnostic> {
         let help = MODELS.iter().map(ModelOperations::describe).collect::<Vec<_>>().join("\n");
         let help = format!("`history.model` determines the operations, and defaults to \"kv\":\n{help}");
@@ -216,74 +223,82 @@ impl Operations {
             let title = format!("the model {name} has no operation `{}`", kind.name());
             return Err(Diagnostic::error(title).key(kind.key()).help(help));
         }
-        let needs = [
-            (!self.has(of_model.read), of_model.read),
-            (!of_model.writes.iter().any(|kind| self.has(*kind)), of_model.writes[0]),
-            (self.has(Kind::Begin) && !self.has(Kind::Commit), Kind::Commit),
-            ((self.has(Kind::Commit) || self.has(Kind::Rollback)) && !self.has(Kind::Begin), Kind::Begin),
-        ];
-        match needs.into_iter().find(|(is_missing, _)| *is_missing) {
-            Some((_, kind)) => {
-                let title = format!("expected the operation `{}`, found none", kind.name());
-                Err(Diagnostic::error(title).key(TABLE).help(of_model.describe()))
-            }
-            None => Ok(of_model),
-        }
+
+        let missing = if !self.has(of_model.read) {
+            of_model.read
+        } else if !of_model.writes.iter().any(|kind| self.has(*kind)) {
+            of_model.writes[0]
+        } else if self.has(Kind::Begin) && !self.has(Kind::Commit) {
+            Kind::Commit
+        } else if (self.has(Kind::Commit) || self.has(Kind::Rollback)) && !self.has(Kind::Begin) {
+            Kind::Begin
+        } else {
+            return Ok(of_model);
+        };
+        let title = format!("expected the operation `{}`, found none", missing.name());
+        Err(Diagnostic::error(title).key(TABLE).help(of_model.describe()))
     }
 
-    /// Rejects an operation that cannot do what the history will claim. `after` has the groups of its replies.
+    /// Rejects an operation whose requests cannot do what the history will record for it. `after` has the placeholders
+    /// after its last request, which include the groups of its replies.
     fn check_effect(&self, kind: Kind, model: Model, after: &Values) -> Result<(), Diagnostic> {
         let requests = &self.0[&kind];
         if kind == Kind::Watch {
             return check_watch(requests);
         }
-        let is_needed = |word: &&&str| match **word {
-            // A release may name its lock by a group of the acquire.
-            "key" => self.has_keys() && kind != Kind::Release,
-            // A counter may be raised by one, and a lock need not know its owner.
-            _ => !matches!(model, Model::Counter | Model::Lock),
-        };
-        let (title, help) = match kind.arguments().iter().filter(is_needed).find(|word| !requests.uses(word)) {
-            Some(word) => (
-                format!("expected `{{{word}}}` in this operation, found none"),
-                "without it, the request would not match the operation that is recorded in the history",
-            ),
-            None if requests.iter().last().is_none_or(|last| last.send.is_some() && last.ok.is_none()) => (
-                "expected a last request with `ok`, found none".to_owned(),
-                "`ok` is a regular expression that must match a successful reply up to its end",
-            ),
-            None if model == Model::Counter && kind == Kind::Read && !after.contains_key("value") => (
-                "expected a group `value` in `ok`, found none".to_owned(),
-                r"the count is read from a group such as `(?<value>\d+)`",
-            ),
-            None => return Ok(()),
-        };
-        Err(Diagnostic::error(title).help(help))
+
+        for &word in kind.arguments() {
+            let is_needed = match word {
+                // A release may name its lock by a group of the acquire.
+                "key" => self.has_keys() && kind != Kind::Release,
+                // A counter may be raised by one, and a lock need not know its owner.
+                _ => !matches!(model, Model::Counter | Model::Lock),
+            };
+            if is_needed && !requests.uses(word) {
+                let help = "without it, the request would not match the operation that is recorded in the history";
+                return Err(
+                    Diagnostic::error(format!("expected `{{{word}}}` in this operation, found none")).help(help)
+                );
+            }
+        }
+
+        // Without `ok`, `send` does not wait for a reply, and so cannot know whether the operation has succeeded.
+        if requests.iter().last().is_none_or(|last| last.send.is_some() && last.ok.is_none()) {
+            let help = "`ok` is a regular expression that must match a successful reply up to its end";
+            return Err(Diagnostic::error("expected a last request with `ok`, found none").help(help));
+        }
+        if model == Model::Counter && kind == Kind::Read && !after.contains_key("value") {
+            let help = r"the count is read from a group such as `(?<value>\d+)`";
+            return Err(Diagnostic::error("expected a group `value` in `ok`, found none").help(help));
+        }
+        Ok(())
     }
 }
 
 fn check_watch(requests: &Requests) -> Result<(), Diagnostic> {
-    let (title, help) = match (requests.iter().last(), scale_of(requests)) {
-        (Some(Request { ok: Some(_), each: Some(_), .. }), scale) => match scale {
-            None if requests.uses("from") => (
-                "expected a group `revision` or `version` in `each`, found none",
-                "`{from}` is the number of the first change that is to be delivered",
-            ),
-            Some(Scale::Version) if requests.uses("from") && !requests.uses("key") => (
-                "expected `{key}` in this operation, found none",
-                "a version belongs to one key; name the group `revision` if it orders the changes of all keys",
-            ),
-            _ => return Ok(()),
-        },
-        _ => (
-            "expected a last request with `ok` and `each`, found none",
-            "`ok` matches the confirmation of the subscription, and `each` matches one notification up to its end",
-        ),
-    };
-    Err(Diagnostic::error(title).help(help))
+    if !matches!(requests.iter().last(), Some(Request { ok: Some(_), each: Some(_), .. })) {
+        let help =
+            "`ok` matches the confirmation of the subscription, and `each` matches one notification up to its end";
+        return Err(Diagnostic::error("expected a last request with `ok` and `each`, found none").help(help));
+    }
+    if !requests.uses("from") {
+        return Ok(());
+    }
+    match scale_of(requests) {
+        None => {
+            let help = "`{from}` is the number of the first change that is to be delivered";
+            Err(Diagnostic::error("expected a group `revision` or `version` in `each`, found none").help(help))
+        }
+        Some(Scale::Version) if !requests.uses("key") => {
+            let help = "a version belongs to one key; name the group `revision` if it orders the changes of all keys";
+            Err(Diagnostic::error("expected `{key}` in this operation, found none").help(help))
+        }
+        Some(_) => Ok(()),
+    }
 }
 
-/// Whether the history of the built-in client can have operations of this kind. `model` is the name of its model.
+/// Whether the history of the built-in client can have operations of this kind. `model` is the name of its model, and
+/// `has` tells whether the table `operations` has a key.
 pub(crate) fn is_recorded(kind: &str, model: &str, has: impl Fn(&str) -> bool) -> bool {
     match Model::named(model) {
         Some(Model::ListAppend) => kind == "txn",

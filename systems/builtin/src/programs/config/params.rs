@@ -1,4 +1,4 @@
-//! The keys of `[system]`.
+//! The keys of `[system]` as one run has drawn them, and what follows from them: the nodes, and their programs.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -80,7 +80,7 @@ pub(crate) struct Params {
     default_connect: Connect,
 }
 
-/// The output of a server before the main phase.
+/// How far a server has come during the setup, and what it has printed last.
 #[derive(Clone, Default)]
 pub(crate) struct Start {
     /// Whether a line has matched `ready.line`.
@@ -99,19 +99,18 @@ fn base() -> String {
 }
 
 impl Params {
-    /// The servers by the names of their roles, and then the clients. That is the order of their ids.
+    /// All nodes in the order of their ids: the servers, sorted by the names of their roles, and then the clients.
     pub(crate) fn nodes(&self) -> &[Node] {
         self.nodes.get_or_init(|| {
             let (clients, servers): (Vec<_>, Vec<_>) = self.roles.iter().partition(|(name, _)| *name == CLIENT);
-            let places =
-                servers.into_iter().chain(clients).flat_map(|(name, it)| (0..it.count).map(move |at| (name, at)));
-            let node = |(id, (role, index)): (u16, (&String, usize))| Node {
-                id: NodeId::new(id),
-                name: format!("{role}-{index}"),
-                role: role.clone(),
-                index,
-            };
-            (0..).zip(places).map(node).collect()
+            let mut nodes = Vec::new();
+            for (name, role) in servers.into_iter().chain(clients) {
+                for index in 0..role.count {
+                    let id = NodeId::new(u16::try_from(nodes.len()).expect("the ids of nodes have 16 bits"));
+                    nodes.push(Node { id, name: format!("{name}-{index}"), role: name.clone(), index });
+                }
+            }
+            nodes
         })
     }
 
@@ -150,19 +149,21 @@ impl Params {
         client.keys.unwrap_or(if client.operations.has_keys() { 3 } else { 1 })
     }
 
-    /// The table `history` of the clients, in which the level may have placeholders.
+    /// The table `history` of the clients, with the placeholders in its level filled in.
     pub(crate) fn history(&self) -> Result<CheckSettings, Diagnostic> {
-        let (settings, values) = (self.roles[CLIENT].history.clone().unwrap_or_default(), Values::new());
-        settings.filled(self.scope(self.named(CLIENT)[0], &values))
+        let settings = self.roles[CLIENT].history.clone().unwrap_or_default();
+        settings.filled(self.scope(self.named(CLIENT)[0], &Values::new()))
     }
 
     /// Describes what a server has printed last during the setup.
     pub(crate) fn last_output(&self, server: &Node) -> String {
         let starts = self.starts.borrow();
         let lines = starts.get(&server.id).into_iter().flat_map(|start| &start.last_lines);
-        match lines.map(|line| format!("\n    {line}")).collect::<String>() {
-            lines if lines.is_empty() => format!("{} printed nothing", server.name),
-            lines => format!("the last output of {}:{lines}", server.name),
+        let lines: String = lines.map(|line| format!("\n    {line}")).collect();
+        if lines.is_empty() {
+            format!("{} printed nothing", server.name)
+        } else {
+            format!("the last output of {}:{lines}", server.name)
         }
     }
 
@@ -171,8 +172,8 @@ impl Params {
         refuse(self.with_last_output(error));
     }
 
-    /// The servers often know better than their client why a request has failed, so this adds to an error the last
-    /// output of the first one of each role.
+    /// Adds the last output of the first server of each role to the help of an error. A server often knows better than
+    /// its client why a request has failed.
     pub(crate) fn with_last_output(&self, error: Diagnostic) -> Diagnostic {
         let has_printed = |node: &&Node| node.index == 0 && self.starts.borrow().contains_key(&node.id);
         let outputs = self.nodes().iter().filter(has_printed).map(|server| self.last_output(server));
@@ -193,31 +194,57 @@ impl Params {
 
     /// Gives a program the root directory, variables, files and mounts of a node's role. Without a root directory, the
     /// software of all roles is installed on each node.
-    pub(crate) fn equip(&self, program: Program, node: &Node) -> Program {
-        let (role, values) = (&self.roles[&node.role], Values::new());
+    pub(crate) fn equip(&self, mut program: Program, node: &Node) -> Program {
+        let role = &self.roles[&node.role];
+        let values = Values::new();
         let scope = self.scope(node, &values);
-        let program = role.env.iter().fold(program, |program, (name, value)| program.env(name, value.fill(scope)));
-        let program = role.files.iter().fold(program, |program, (path, text)| program.file(path, text.fill(scope)));
-        let program = role.mounts.iter().fold(program, |program, mount| program.mount(&mount.host, &mount.at));
-        let program = role.root.iter().fold(program, Program::root);
-        let roles = [role].into_iter().chain(self.roles.values()).filter(|role| role.root.is_none());
-        let program = roles.filter_map(Role::executable).fold(program, |program, it| program.install(it.name()));
-        role.terminal.into_iter().fold(program, Program::terminal)
+
+        for (name, value) in &role.env {
+            program = program.env(name, value.fill(scope));
+        }
+        for (path, text) in &role.files {
+            program = program.file(path, text.fill(scope));
+        }
+        for mount in &role.mounts {
+            program = program.mount(&mount.host, &mount.at);
+        }
+        if let Some(root) = &role.root {
+            program = program.root(root);
+        }
+        let own_role_first = [role].into_iter().chain(self.roles.values());
+        for executable in own_role_first.filter(|role| role.root.is_none()).filter_map(Role::executable) {
+            program = program.install(executable.name());
+        }
+        if let Some(is_terminal) = role.terminal {
+            program = program.terminal(is_terminal);
+        }
+        program
     }
 
     /// The program of the running node's role.
     pub(crate) fn program(&self) -> Program {
-        let (this, values) = (self.this(), Values::new());
+        let this = self.this();
         let role = &self.roles[&this.role];
         let version = role.versions.get(&self.version);
         let executable = version.and_then(Version::executable).or(role.executable());
         let executable = executable.expect("only a built-in client has no executable");
         let args = version.and_then(|version| version.args.as_ref()).unwrap_or(&role.args);
-        let program = Program::new(executable.name()).args(args.iter().map(|arg| arg.fill(self.scope(this, &values))));
-        let program = self.equip(program.terminal(true), this);
-        let program = role.exit_causes.iter().fold(program, |program, (cause, text)| program.exit_cause(cause, text));
-        let program = if role.allow_panics { program.allow_panics() } else { program };
-        let program = if role.restart_on_exit { program.restart_on_exit() } else { program };
-        role.publish.iter().copied().fold(program, Program::publish)
+        let values = Values::new();
+        let args = args.iter().map(|arg| arg.fill(self.scope(this, &values)));
+
+        let mut program = self.equip(Program::new(executable.name()).args(args).terminal(true), this);
+        for (cause, text) in &role.exit_causes {
+            program = program.exit_cause(cause, text);
+        }
+        if role.allow_panics {
+            program = program.allow_panics();
+        }
+        if role.restart_on_exit {
+            program = program.restart_on_exit();
+        }
+        for &port in &role.publish {
+            program = program.publish(port);
+        }
+        program
     }
 }

@@ -1,4 +1,4 @@
-//! The keys of a request.
+//! The keys of a request, and their validation. Steps, handshakes and operations all consist of requests.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -11,11 +11,15 @@ use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::connect::Connect;
+use super::no_effect;
 use crate::programs::base::template::{self, Scope, Template, Values};
 use crate::programs::wire::http::Message;
 use crate::programs::wire::pattern::ReplyPattern;
 use crate::programs::wire::stream;
 use crate::programs::wire::{Command, is_unprintable};
+
+/// What validation fills in for a placeholder whose value is known only during a run.
+pub(super) const SAMPLE_VALUE: &str = "1";
 
 /// A request and the patterns that classify its reply. Set exactly one of `run`, `send` and `http`.
 #[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
@@ -64,12 +68,14 @@ pub(crate) struct Request {
 #[derive(Clone, Default)]
 pub(crate) struct Requests {
     all: Vec<Request>,
+    /// Whether the scenario has a list, possibly of one request. The keys in errors then have an index.
     is_list: bool,
 }
 
-/// Where a request is, which decides what keys it can have.
+/// The part of the scenario in which a request stands. It determines which keys the request can have.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Place {
+    /// A step of `init`.
     Init,
     /// A step of `setup` or of an action.
     Step,
@@ -78,6 +84,7 @@ pub(crate) enum Place {
     Handshake,
     /// An operation that returns a value.
     Read,
+    /// Any other operation, except for `watch`.
     Write,
     Watch,
 }
@@ -98,8 +105,10 @@ impl Request {
         self.texts().map(Template::as_str).chain(self.ok.iter().map(ReplyPattern::as_str))
     }
 
-    /// Whether it may rely on all values having this length, as `$8\r\n{value}` and `ok = '\w{8}'` do. A wrong `true`
-    /// only costs the variation of lengths, and the trial reports a wrong `false`.
+    /// Guesses whether the request relies on all values being `bytes` long, as `$8\r\n{value}` and `ok = '\w{8}'` do.
+    ///
+    /// If the guess is wrongly `true`, the values merely do not vary in length. If it is wrongly `false`, the trial
+    /// reports an error.
     pub(crate) fn may_state_length(&self, bytes: usize) -> bool {
         // The length of a frame includes what surrounds the value.
         const MOST_OVERHEAD: usize = 256;
@@ -112,14 +121,15 @@ impl Request {
             let is_binary = text.as_str().contains(is_unprintable);
             is_binary || numbers(text.as_str()).any(|number| (bytes..=bytes + MOST_OVERHEAD).contains(&number))
         };
-        let mut framed = self.run.iter().flat_map(Command::words).chain(&self.send);
+        let mut sent_verbatim = self.run.iter().flat_map(Command::words).chain(&self.send);
+        let in_text = sent_verbatim.any(|text| has_value(text) && has_length(text));
         let in_header = self.http.as_ref().is_some_and(|http| http.as_str().to_lowercase().contains("content-length"));
-        // A pattern may count the digits after the letter of a value.
+        // A pattern may count only the digits after the letter of a value, as in `v\d{7}`.
         let in_pattern = self.ok.iter().flat_map(|ok| numbers(ok.as_str())).any(|n| n == bytes || n == bytes - 1);
-        framed.any(|text| has_value(text) && has_length(text)) || in_header || in_pattern
+        in_text || in_header || in_pattern
     }
 
-    /// `values`, with `{body}` and `{length}` if there is a body.
+    /// Returns the values of the scope, with `{body}` and `{length}` added if the request has a body.
     pub(crate) fn with_body(&self, scope: Scope<'_>) -> Result<Values, Diagnostic> {
         let mut values = scope.values.clone();
         if let Some(body) = &self.body {
@@ -133,62 +143,80 @@ impl Request {
     /// The first key that would have no effect, and why.
     fn unused_key(&self, place: Place) -> Option<(&'static str, &'static str)> {
         let is_step = matches!(place, Place::Init | Place::Step | Place::OnServer);
-        let is_judged = self.ok.is_some() || self.fail.is_some() || self.retry;
-        let rules = [
-            ("send", self.send.is_some() && self.run.is_some(), "use either `run` or `send`"),
-            (
-                "http",
-                self.http.is_some() && (self.run.is_some() || self.send.is_some()),
-                "use only one of `run`, `send` and `http`",
-            ),
-            ("send", self.send.is_some() && place == Place::Init, "a step of `init` must use `run`"),
-            ("http", self.http.is_some() && place == Place::Init, "a step of `init` must use `run`"),
-            (
-                "body",
-                self.body.is_some() && self.http.is_none() && !self.uses("body"),
-                "refer to it as `{body}` in the request",
-            ),
-            ("empty", self.empty.is_some() && place != Place::Read, "it applies only to operations that read"),
-            ("fail", self.fail.is_some() && self.send.is_some() && self.ok.is_none(), "it needs `ok`"),
-            ("on", self.on.is_some() && place != Place::Step, "it applies only to steps of `setup` or an action"),
-            (
-                "repeat",
-                self.repeat.is_some() && place != Place::Step,
-                "it applies only to steps of `setup` or an action",
-            ),
-            ("each", self.each.is_some() && place != Place::Watch, "it applies only to the operation `watch`"),
-            ("each", self.each.is_some() && self.run.is_some(), "it needs `send` or `http`"),
-            ("duplicates", self.duplicates && self.each.is_none(), "it needs `each`"),
-            ("retry", self.retry && !is_step, "it applies only to steps"),
-            ("retry", self.retry && place == Place::OnServer, "a step of `after_start` or `dump` is always repeated"),
-            ("cached", self.cached && place != Place::Init, "it applies only to steps of `init`"),
-            ("cached", self.cached && is_judged, "a cached step cannot have `ok`, `fail` or `retry`"),
-        ];
-        rules.into_iter().find(|(_, applies, _)| *applies).map(|(key, _, why)| (key, why))
+        let (key, why) = if self.send.is_some() && self.run.is_some() {
+            ("send", "use either `run` or `send`")
+        } else if self.http.is_some() && (self.run.is_some() || self.send.is_some()) {
+            ("http", "use only one of `run`, `send` and `http`")
+        } else if self.send.is_some() && place == Place::Init {
+            ("send", "a step of `init` must use `run`")
+        } else if self.http.is_some() && place == Place::Init {
+            ("http", "a step of `init` must use `run`")
+        } else if self.body.is_some() && self.http.is_none() && !self.uses("body") {
+            ("body", "refer to it as `{body}` in the request")
+        } else if self.empty.is_some() && place != Place::Read {
+            ("empty", "it applies only to operations that read")
+        } else if self.fail.is_some() && self.send.is_some() && self.ok.is_none() {
+            ("fail", "it needs `ok`")
+        } else if self.on.is_some() && place != Place::Step {
+            ("on", "it applies only to steps of `setup` or an action")
+        } else if self.repeat.is_some() && place != Place::Step {
+            ("repeat", "it applies only to steps of `setup` or an action")
+        } else if self.each.is_some() && place != Place::Watch {
+            ("each", "it applies only to the operation `watch`")
+        } else if self.each.is_some() && self.run.is_some() {
+            ("each", "it needs `send` or `http`")
+        } else if self.duplicates && self.each.is_none() {
+            ("duplicates", "it needs `each`")
+        } else if self.retry && !is_step {
+            ("retry", "it applies only to steps")
+        } else if self.retry && place == Place::OnServer {
+            ("retry", "a step of `after_start` or `dump` is always repeated")
+        } else if self.cached && place != Place::Init {
+            ("cached", "it applies only to steps of `init`")
+        } else if self.cached && (self.ok.is_some() || self.fail.is_some() || self.retry) {
+            ("cached", "a cached step cannot have `ok`, `fail` or `retry`")
+        } else {
+            return None;
+        };
+        Some((key, why))
     }
 
-    /// Checks its keys, and returns the names that its reply adds to the placeholders. The key of an error begins here.
+    /// Checks its keys, and returns the names of the groups in `ok`, which later requests can use as placeholders. The
+    /// key of an error is relative to the request.
     fn validate(&self, place: Place, connect: &Connect, scope: Scope<'_>) -> Result<Vec<String>, Diagnostic> {
         let at = |key: &'static str| move |error: Diagnostic| error.key(key);
         if let Some((key, why)) = self.unused_key(place) {
-            return Err(Diagnostic::error(format!("`{key}` has no effect here")).key(key).help(why));
-        } else if self.run.is_none() && self.send.is_none() && self.http.is_none() {
+            return Err(no_effect(key, why).key(key));
+        }
+        if self.run.is_none() && self.send.is_none() && self.http.is_none() {
             return Err(Diagnostic::error("expected `run`, `send` or `http`, found none"));
         }
         connect.check_transport(self)?;
-        self.on.iter().try_for_each(|on| template::named(scope.nodes, on).map(drop)).map_err(at("on"))?;
-        let scope = Scope { values: &self.with_body(scope).map_err(at("body"))?, ..scope };
-        self.run.iter().try_for_each(|command| command.validate(scope)).map_err(at("run"))?;
-        self.send.iter().try_for_each(|text| text.try_fill(scope, str::to_owned).map(drop)).map_err(at("send"))?;
+        if let Some(on) = &self.on {
+            template::named(scope.nodes, on).map_err(at("on"))?;
+        }
+
+        let values = self.with_body(scope).map_err(at("body"))?;
+        let scope = Scope { values: &values, ..scope };
+        if let Some(command) = &self.run {
+            command.validate(scope).map_err(at("run"))?;
+        }
+        if let Some(text) = &self.send {
+            text.validate(scope).map_err(at("send"))?;
+        }
         if let Some(http) = &self.http {
             let text = http.try_fill(scope, str::to_owned).map_err(at("http"))?;
             Message::new(&text, None).map_err(|why| Diagnostic::error(why).key("http"))?;
         }
+
         for (key, pattern) in [("fail", &self.fail), ("empty", &self.empty), ("each", &self.each)] {
-            pattern.iter().try_for_each(|pattern| pattern.compile(scope).map(drop)).map_err(at(key))?;
+            if let Some(pattern) = pattern {
+                pattern.compile(scope).map_err(at(key))?;
+            }
         }
-        let ok = self.ok.as_ref().map(|ok| ok.compile(scope)).transpose().map_err(at("ok"))?;
-        Ok(ok.iter().flat_map(|regex| regex.capture_names().flatten()).map(str::to_owned).collect())
+        let Some(ok) = &self.ok else { return Ok(Vec::new()) };
+        let regex = ok.compile(scope).map_err(at("ok"))?;
+        Ok(regex.capture_names().flatten().map(str::to_owned).collect())
     }
 }
 
@@ -205,7 +233,7 @@ impl Requests {
         self.iter().any(|request| request.uses(word))
     }
 
-    /// The key of one of them in the scenario, if `table` is that of the list.
+    /// The key in the scenario of the request at `index`, given the key `table` of all of them.
     pub(crate) fn key(&self, table: &str, index: usize) -> String {
         if self.is_list { format!("{table}.{index}") } else { table.to_owned() }
     }
@@ -232,7 +260,7 @@ impl Requests {
                 let key = error.key.take().unwrap_or_default();
                 error.key(at(&key))
             })?;
-            values.extend(groups.into_iter().map(|name| (name, "1".to_owned())));
+            values.extend(groups.into_iter().map(|name| (name, SAMPLE_VALUE.to_owned())));
         }
         Ok(values)
     }

@@ -1,4 +1,4 @@
-//! The keys of a role.
+//! The table `[system.roles.NAME]`: what the nodes of a role run, and which of its keys can be combined.
 
 use std::collections::BTreeMap;
 
@@ -14,6 +14,7 @@ use super::events::Pattern;
 use super::history::CheckSettings;
 use super::operations::Operations;
 use super::request::Requests;
+use super::{first_set, no_effect};
 use crate::programs::base::template::Template;
 
 /// A role: a set of nodes that run the same program.
@@ -122,12 +123,13 @@ impl TryFrom<String> for Mount {
     type Error = String;
 
     fn try_from(text: String) -> Result<Mount, String> {
-        match text.rsplit_once(':').unwrap_or((&text, &text)) {
-            (host, at) if !host.is_empty() && at.starts_with('/') && at != "/" => {
-                Ok(Mount { host: host.to_owned(), at: at.to_owned() })
-            }
-            _ => Err(format!("expected an absolute path below `/`, or \"PATH:AT\" as in \"app:/app\", found {text:?}")),
+        let (host, at) = text.rsplit_once(':').unwrap_or((&text, &text));
+        if host.is_empty() || !at.starts_with('/') || at == "/" {
+            return Err(format!(
+                "expected an absolute path below `/`, or \"PATH:AT\" as in \"app:/app\", found {text:?}"
+            ));
         }
+        Ok(Mount { host: host.to_owned(), at: at.to_owned() })
     }
 }
 
@@ -161,7 +163,8 @@ pub(crate) struct Version {
     pub args: Option<Vec<Template>>,
 }
 
-/// An executable is named as it is written, so that two files of one name differ.
+/// The executable for a `command`. Its name is the whole command as written, so that two files with the same name in
+/// different directories remain distinct.
 pub(crate) fn installed(command: &str) -> Executable {
     Executable::installed(command).named(command)
 }
@@ -202,6 +205,17 @@ impl<'a> Source<'a> {
 }
 
 impl Version {
+    /// Checks the keys of the version whose table is at the key `table`.
+    fn validate(&self, table: &str) -> Result<(), Diagnostic> {
+        if let Some((key, why)) = self.source().first_error() {
+            return Err(no_effect(key, why).key(format!("{table}.{key}")));
+        }
+        if self.executable().is_none() && self.args.is_none() {
+            return Err(Diagnostic::error("expected `command`, `bin` or `args`, found none").key(table));
+        }
+        Ok(())
+    }
+
     fn source(&self) -> Source<'_> {
         Source { command: self.command.as_deref(), bin: self.bin.as_deref(), workspace: self.workspace.as_deref() }
     }
@@ -220,49 +234,110 @@ impl Role {
         self.source().executable()
     }
 
-    /// Whether something happens on its nodes before their first start.
+    /// Whether its nodes write files or run steps before their first start.
     pub(crate) fn needs_preparation(&self) -> bool {
         !self.disk.is_empty() || !self.init.is_empty()
     }
 
-    /// The first wrong key, with its error. Placeholders and requests are left to [`Params`](super::params::Params).
-    pub(crate) fn first_error(&self, is_client: bool) -> Option<(String, Diagnostic)> {
-        let unused = |(key, why): (&str, &str)| {
-            (key.to_owned(), Diagnostic::error(format!("`{key}` has no effect here")).help(why))
-        };
-        let in_version = |(name, version): (&String, &Version)| match version.source().first_error().map(unused) {
-            None if version.executable().is_none() && version.args.is_none() => {
-                Some((format!("versions.{name}"), Diagnostic::error("expected `command`, `bin` or `args`, found none")))
-            }
-            error => error.map(|(key, problem)| (format!("versions.{name}.{key}"), problem)),
-        };
-        let relative = |(key, path): (&str, &String)| {
-            let problem = || Diagnostic::error(format!("expected an absolute path, found `{path}`"));
-            (!path.starts_with('/')).then(|| (key.to_owned(), problem()))
-        };
-        let mut paths =
-            self.files.keys().map(|path| ("files", path)).chain(self.disk.keys().map(|path| ("disk", path)));
-        let has_port = self.connect.as_ref().is_some_and(|connect| connect.port.is_some());
-        let nothing_runs = self.executable().is_none() && self.operations.is_empty() && !has_port;
-        let expected =
-            if is_client { "`operations`, `connect.port`, `command` or `bin`" } else { "`command` or `bin`" };
+    /// Checks the keys of the role whose table is at the key `table`. Placeholders and requests are left to
+    /// [`Params`](super::params::Params).
+    pub(crate) fn validate(&self, table: &str, is_client: bool) -> Result<(), Diagnostic> {
+        if let Some((key, why)) = self.unused_key(is_client).or(self.source().first_error()) {
+            return Err(no_effect(key, why).key(format!("{table}.{key}")));
+        }
         let is_built = self.bin.is_some() || self.versions.values().any(|version| version.bin.is_some());
-        let built_in_root =
-            (is_built && self.root.is_some()).then_some(("root", "it needs `command` in place of `bin`"));
-        (self.unused_key(is_client).or(self.source().first_error()).or(built_in_root).map(unused))
-            .or(nothing_runs.then(|| (String::new(), Diagnostic::error(format!("expected {expected}, found none")))))
-            .or_else(|| paths.find_map(relative))
-            .or_else(|| self.versions.iter().find_map(in_version))
+        if is_built && self.root.is_some() {
+            return Err(no_effect("root", "it needs `command` in place of `bin`").key(format!("{table}.root")));
+        }
+
+        let has_port = self.connect.as_ref().is_some_and(|connect| connect.port.is_some());
+        if self.executable().is_none() && self.operations.is_empty() && !has_port {
+            let expected =
+                if is_client { "`operations`, `connect.port`, `command` or `bin`" } else { "`command` or `bin`" };
+            return Err(Diagnostic::error(format!("expected {expected}, found none")).key(format!("{table}.")));
+        }
+
+        let files = self.files.keys().map(|path| ("files", path));
+        let disk = self.disk.keys().map(|path| ("disk", path));
+        for (key, path) in files.chain(disk) {
+            if !path.starts_with('/') {
+                let error = Diagnostic::error(format!("expected an absolute path, found `{path}`"));
+                return Err(error.key(format!("{table}.{key}")));
+            }
+        }
+
+        for (name, version) in &self.versions {
+            version.validate(&format!("{table}.versions.{name}"))?;
+        }
+        Ok(())
     }
 
     /// The first key that would have no effect, and why.
     fn unused_key(&self, is_client: bool) -> Option<(&'static str, &'static str)> {
-        let of_program = [
-            ("args", !self.args.is_empty()),
-            ("publish", !self.publish.is_empty()),
-            ("allow_panics", self.allow_panics),
-        ];
-        let of_server = [
+        let has_program = self.executable().is_some();
+        let has_operations = !self.operations.is_empty();
+        let model = self.history.as_ref().and_then(CheckSettings::model);
+
+        if has_operations && let Some(key) = self.history.as_ref().and_then(CheckSettings::key_of_programs) {
+            return Some((key, "the built-in client sets it automatically"));
+        }
+        if self.disk.keys().any(|path| self.files.contains_key(path)) {
+            return Some(("disk", "one of its paths is also in `files`, which hides it"));
+        }
+
+        // The keys for another kind of role.
+        if !is_client && let Some(key) = self.key_of_clients() {
+            return Some((key, "it applies only to the role `client`"));
+        }
+        if is_client && let Some(key) = self.key_of_servers() {
+            return Some((key, "it applies only to servers"));
+        }
+
+        // The keys for another kind of client.
+        if has_program && has_operations {
+            return Some(("operations", "a client can have either a program or `operations`"));
+        }
+        if is_client
+            && !has_program
+            && let Some(key) = self.key_of_programs()
+        {
+            return Some((key, "it needs `command` or `bin`"));
+        }
+        if self.history.is_some() && !has_program && !has_operations {
+            return Some(("history", "it needs `operations` or a program"));
+        }
+
+        // The keys for other operations.
+        if self.keys.is_some() && !self.operations.has_keys() {
+            return Some(("keys", "it needs operations with `{key}`"));
+        }
+        if self.value_bytes.is_some() && !has_operations {
+            return Some(("value_bytes", "it needs `operations`"));
+        }
+        if self.value_bytes.is_some() && model == Some(Model::Counter) {
+            return Some(("value_bytes", "the `{value}` of a counter is an amount"));
+        }
+        let has_locks = has_operations && model == Some(Model::Lock);
+        if self.leases && !has_locks {
+            return Some(("leases", "it needs the `operations` of the model `mutex`"));
+        }
+        None
+    }
+
+    /// The first key that is set and applies only to the role `client`.
+    fn key_of_clients(&self) -> Option<&'static str> {
+        first_set([
+            ("history", self.history.is_some()),
+            ("operations", !self.operations.is_empty()),
+            ("connect", self.connect.is_some()),
+            ("keys", self.keys.is_some()),
+            ("value_bytes", self.value_bytes.is_some()),
+        ])
+    }
+
+    /// The first key that is set and applies only to servers.
+    fn key_of_servers(&self) -> Option<&'static str> {
+        first_set([
             ("exit_causes", !self.exit_causes.is_empty()),
             ("ready", self.ready.is_some()),
             ("restart_on_exit", self.restart_on_exit),
@@ -271,37 +346,15 @@ impl Role {
             ("init", !self.init.is_empty()),
             ("after_start", !self.after_start.is_empty()),
             ("dump", !self.dump.is_empty()),
-        ];
-        let [history, operations, connect, keys, value_bytes] = [
-            ("history", self.history.is_some()),
-            ("operations", !self.operations.is_empty()),
-            ("connect", self.connect.is_some()),
-            ("keys", self.keys.is_some()),
-            ("value_bytes", self.value_bytes.is_some()),
-        ];
-        let has_program = self.executable().is_some();
-        let of_output = self.history.as_ref().and_then(CheckSettings::key_of_programs);
-        let is_hidden = self.disk.keys().any(|path| self.files.contains_key(path));
-        let is_counter = self.history.as_ref().and_then(CheckSettings::model) == Some(Model::Counter);
-        let has_locks = operations.1 && self.history.as_ref().and_then(CheckSettings::model) == Some(Model::Lock);
-        let rules: [(_, &[_], _); 11] = [
-            (
-                operations.1,
-                &[(of_output.unwrap_or_default(), of_output.is_some())],
-                "the built-in client sets it automatically",
-            ),
-            (is_hidden, &[("disk", true)], "one of its paths is also in `files`, which hides it"),
-            (!is_client, &[history, operations, connect, keys, value_bytes], "it applies only to the role `client`"),
-            (is_client, &of_server, "it applies only to servers"),
-            (has_program, &[operations], "a client can have either a program or `operations`"),
-            (is_client && !has_program, &of_program, "it needs `command` or `bin`"),
-            (!has_program && !operations.1, &[history], "it needs `operations` or a program"),
-            (!self.operations.has_keys(), &[keys], "it needs operations with `{key}`"),
-            (!operations.1, &[value_bytes], "it needs `operations`"),
-            (is_counter, &[value_bytes], "the `{value}` of a counter is an amount"),
-            (!has_locks, &[("leases", self.leases)], "it needs the `operations` of the model `mutex`"),
-        ];
-        let mut applying = rules.into_iter().filter(|(applies, ..)| *applies);
-        applying.find_map(|(_, keys, why)| Some((keys.iter().find(|(_, is_set)| *is_set)?.0, why)))
+        ])
+    }
+
+    /// The first key that is set and applies only to a role with an executable.
+    fn key_of_programs(&self) -> Option<&'static str> {
+        first_set([
+            ("args", !self.args.is_empty()),
+            ("publish", !self.publish.is_empty()),
+            ("allow_panics", self.allow_panics),
+        ])
     }
 }

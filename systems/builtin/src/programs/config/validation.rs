@@ -1,188 +1,250 @@
-//! Finds the errors in `[system]` that involve several keys.
+//! Finds the errors in `[system]` that deserialization cannot find: keys that contradict each other or would have no
+//! effect, and references to placeholders, versions and events that do not exist.
 
 use seedbed::scenario::{Diagnostic, suggest};
 
 use super::events::READY;
 use super::folds::Use;
 use super::params::{BASE, Params};
-use super::request::Place;
+use super::request::{Place, Request};
+use super::{first_set, no_effect};
 use crate::programs::base::template::{self, CLIENT, Node, Scope, Settings, Template, Values};
 
 impl Params {
-    /// Returns the first error.
-    pub(crate) fn first_error(&self) -> Option<Diagnostic> {
-        (self.bad_name().or_else(|| self.bad_role()).or_else(|| self.bad_version()))
-            .or_else(|| self.bad_setting())
-            .or_else(|| self.bad_history())
-            .or_else(|| self.bad_event())
-            .or_else(|| self.bad_fold())
-            .or_else(|| self.nodes().iter().filter(|node| node.index == 0).find_map(|it| self.check_texts(it).err()))
-            .or_else(|| self.check_requests().err())
-            .or_else(|| self.unused_key_of_client())
-            .or_else(|| self.unused_dump())
-    }
-
-    /// The final workload of the built-in client compares the dumps.
-    fn unused_dump(&self) -> Option<Diagnostic> {
-        let (name, _) = self.roles.iter().find(|(_, role)| !role.dump.is_empty())?;
-        let replicas = self.nodes().iter().filter(|node| !self.roles[&node.role].dump.is_empty());
-        let help = if self.roles[CLIENT].operations.is_empty() {
-            "it needs `operations` in the role `client`"
-        } else if replicas.count() < 2 {
-            "it needs at least two servers with this key, whose replies are compared"
-        } else {
-            return None;
-        };
-        Some(Diagnostic::error("`dump` has no effect here").key(format!("roles.{name}.dump")).help(help))
-    }
-
-    /// Without `operations`, some keys of the role `client` serve only the steps.
-    fn unused_key_of_client(&self) -> Option<Diagnostic> {
-        let client = self.roles.get(CLIENT).filter(|client| client.operations.is_empty())?;
-        let after_starts = || self.roles.values().map(|role| &role.after_start);
-        let steps = || self.actions.values().chain([&self.setup]).chain(after_starts()).flat_map(|steps| steps.iter());
-        let of_requests = self.connect().key_of_requests().filter(|_| steps().all(|step| step.run.is_some()));
-        if !self.trial {
-            let error = Diagnostic::error("`trial` has no effect here").key("trial");
-            return Some(error.help("it needs `operations` in the role `client`"));
+    /// Returns the first error, if there is one.
+    pub(crate) fn validate(&self) -> Result<(), Diagnostic> {
+        self.check_names()?;
+        // The later checks rely on the role `client` being there.
+        self.check_roles()?;
+        self.check_version()?;
+        self.check_settings()?;
+        self.check_history()?;
+        self.check_events()?;
+        self.check_folds()?;
+        for first_of_role in self.nodes().iter().filter(|node| node.index == 0) {
+            self.check_texts(first_of_role)?;
         }
-        let of_operations = self.connect().leader_only.then_some(("connect.leader_only", "it needs `operations`"));
-        let runs_nothing = client.executable().is_none() && steps().next().is_none();
-        let of_programs = [
-            ("env", !client.env.is_empty()),
-            ("files", !client.files.is_empty()),
-            ("mounts", !client.mounts.is_empty()),
-            ("terminal", client.terminal.is_some()),
-        ];
-        let of_programs = of_programs.into_iter().find_map(|(key, is_set)| (is_set && runs_nothing).then_some(key));
-        let (key, help) = (of_requests.map(|key| (key, "it needs `operations`, or a step with `send` or `http`")))
-            .or(of_operations)
-            .or(of_programs.map(|key| (key, "a client that only connects runs no program")))?;
-        Some(Diagnostic::error(format!("`{key}` has no effect here")).key(format!("roles.client.{key}")).help(help))
+        self.check_requests()?;
+        self.check_client_without_operations()?;
+        self.check_dump()
     }
 
-    /// Fills the placeholders of a role, for one of its nodes.
-    fn check_texts(&self, node: &Node) -> Result<(), Diagnostic> {
-        let (role, table, values) = (&self.roles[&node.role], format!("roles.{}", node.role), Values::new());
-        let scope = self.scope(node, &values);
-        let check = |key: &str, text: &Template| {
-            text.try_fill(scope, str::to_owned).map(drop).map_err(|error| error.key(format!("{table}.{key}")))
-        };
-        let versions =
-            role.versions.iter().filter_map(|(name, it)| Some((format!("versions.{name}."), it.args.as_ref()?)));
-        for (version, args) in versions.chain([(String::new(), &role.args)]) {
-            args.iter().enumerate().try_for_each(|(index, arg)| check(&format!("{version}args.{index}"), arg))?;
+    fn check_names(&self) -> Result<(), Diagnostic> {
+        check_names_in("roles", self.roles.keys())?;
+        check_names_in("actions", self.actions.keys())?;
+        check_names_in("events", self.events.keys())?;
+        check_names_in("selectors", self.selectors.keys())?;
+        check_names_in("invariants", self.invariants.keys())
+    }
+
+    fn check_roles(&self) -> Result<(), Diagnostic> {
+        for (name, role) in &self.roles {
+            role.validate(&format!("roles.{name}"), name == CLIENT)?;
         }
-        role.env.iter().try_for_each(|(name, value)| check(&format!("env.{name}"), value))?;
-        // A path may have dots, so it cannot be a part of a key.
-        role.files.values().try_for_each(|text| check("files", text))?;
-        role.disk.values().try_for_each(|entry| entry.validate(scope)).map_err(|it| it.key(format!("{table}.disk")))?;
-        role.after_start.validate(&format!("{table}.after_start"), Place::OnServer, self.connect(), scope)?;
-        role.dump.validate(&format!("{table}.dump"), Place::OnServer, self.connect(), scope)?;
-        role.init.validate(&format!("{table}.init"), Place::Init, self.connect(), scope).map(drop)
-    }
-
-    fn check_requests(&self) -> Result<(), Diagnostic> {
-        let (client, connect, none) = (&self.roles[CLIENT], self.connect(), Values::new());
-        let scope = self.scope(self.named(CLIENT)[0], &none);
-        if client.connect.is_some() || !client.operations.is_empty() {
-            let values = connect.validate("roles.client.connect", scope)?;
-            if !client.operations.is_empty() {
-                let model = client.history.clone().unwrap_or_default().model();
-                client.operations.validate(model, connect, self.scope(scope.this, &values))?;
-            }
+        if !self.roles.contains_key(CLIENT) {
+            let help = "add [system.roles.client] with `operations`, `connect`, `command` or `bin`";
+            return Err(Diagnostic::error("expected the role `client`, found none").key("roles").help(help));
         }
-        self.setup.validate("setup", Place::Step, connect, scope)?;
-        let mut actions = self.actions.iter();
-        actions
-            .try_for_each(|(name, it)| it.validate(&format!("actions.{name}"), Place::Step, connect, scope).map(drop))
+        Ok(())
     }
 
-    fn bad_name(&self) -> Option<Diagnostic> {
-        let tables: [(_, Vec<_>); 5] = [
-            ("roles", self.roles.keys().collect()),
-            ("actions", self.actions.keys().collect()),
-            ("events", self.events.keys().collect()),
-            ("selectors", self.selectors.keys().collect()),
-            ("invariants", self.invariants.keys().collect()),
-        ];
-        let is_plain = |name: &str| {
-            name.starts_with(|c: char| c.is_ascii_alphabetic())
-                && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
-        };
-        tables.into_iter().find_map(|(table, names)| {
-            let name = names.into_iter().find(|name| !is_plain(name))?;
-            let title = format!("expected a name of letters, digits, `-` and `_`, found {name:?}");
-            Some(Diagnostic::error(title).key(format!("{table}.{name}")))
-        })
-    }
-
-    fn bad_role(&self) -> Option<Diagnostic> {
-        let error = self.roles.iter().find_map(|(name, role)| {
-            let (key, problem) = role.first_error(name == CLIENT)?;
-            Some(problem.key(format!("roles.{name}.{key}")))
-        });
-        let help = "add [system.roles.client] with `operations`, `connect`, `command` or `bin`";
-        let missing = || Diagnostic::error("expected the role `client`, found none").key("roles").help(help);
-        error.or_else(|| (!self.roles.contains_key(CLIENT)).then(missing))
-    }
-
-    fn bad_setting(&self) -> Option<Diagnostic> {
-        let (values, settings) = (Values::new(), Settings::new());
-        let scope = Scope { settings: &settings, ..self.scope(&self.nodes()[0], &values) };
-        self.settings.iter().find_map(|(name, text)| {
-            let error = template::check_name(name).and_then(|()| text.try_fill(scope, str::to_owned)).err()?;
-            Some(error.key(format!("settings.{name}")))
-        })
-    }
-
-    fn bad_history(&self) -> Option<Diagnostic> {
-        let error = self.history().map_or_else(Some, |settings| settings.first_error())?;
-        Some(error.key("roles.client.history"))
-    }
-
-    fn bad_version(&self) -> Option<Diagnostic> {
+    fn check_version(&self) -> Result<(), Diagnostic> {
         let known = || self.roles.values().flat_map(|role| role.versions.keys().map(String::as_str)).chain([BASE]);
         if known().any(|known| known == self.version) {
-            return None;
+            return Ok(());
         }
-        let problem = Diagnostic::error(format!("no role has the version `{}`", self.version));
-        Some(problem.key("version").help(suggest(&self.version, "versions", known())))
+        let error = Diagnostic::error(format!("no role has the version `{}`", self.version));
+        Err(error.key("version").help(suggest(&self.version, "versions", known())))
     }
 
-    fn bad_event(&self) -> Option<Diagnostic> {
-        self.events.iter().find_map(|(name, event)| {
-            let problem = if name == READY {
+    fn check_settings(&self) -> Result<(), Diagnostic> {
+        // A setting cannot refer to other settings, so this scope has none.
+        let (values, settings) = (Values::new(), Settings::new());
+        let scope = Scope { settings: &settings, ..self.scope(&self.nodes()[0], &values) };
+        for (name, text) in &self.settings {
+            let at_setting = |error: Diagnostic| error.key(format!("settings.{name}"));
+            template::check_name(name).map_err(at_setting)?;
+            text.validate(scope).map_err(at_setting)?;
+        }
+        Ok(())
+    }
+
+    fn check_history(&self) -> Result<(), Diagnostic> {
+        self.history().and_then(|settings| settings.validate()).map_err(|error| error.key("roles.client.history"))
+    }
+
+    fn check_events(&self) -> Result<(), Diagnostic> {
+        for (name, event) in &self.events {
+            let error = if name == READY {
                 Diagnostic::error("the event `ready` is built in").help("set the key `ready` in a role instead")
             } else if event.line.is_none() && event.json.is_none() {
                 Diagnostic::error("expected `line` or `json`, found neither")
             } else {
-                return None;
+                continue;
             };
-            Some(problem.key(format!("events.{name}")))
-        })
+            return Err(error.key(format!("events.{name}")));
+        }
+        Ok(())
     }
 
-    fn bad_fold(&self) -> Option<Diagnostic> {
-        let selectors = self.selectors.iter().map(|(name, it)| (format!("selectors.{name}"), it.uses(), None));
-        let invariants =
-            self.invariants.iter().map(|(name, it)| (format!("invariants.{name}"), it.uses(), it.first_error()));
-        let metrics = self.metrics.iter().map(|it| ("metrics".to_owned(), it.uses(), None));
-        selectors.chain(invariants).chain(metrics).find_map(|(table, uses, error)| {
-            let unknown = |used: &Use<'_>| Some(self.unknown(used)?.key(format!("{table}.{}", used.key)));
-            error.map(|title| Diagnostic::error(title).key(table.as_str())).or_else(|| uses.iter().find_map(unknown))
-        })
+    /// Checks the selectors, the invariants and the metrics.
+    fn check_folds(&self) -> Result<(), Diagnostic> {
+        for (name, selector) in &self.selectors {
+            self.check_uses(&format!("selectors.{name}"), selector.uses())?;
+        }
+        for (name, invariant) in &self.invariants {
+            let table = format!("invariants.{name}");
+            if let Some(title) = invariant.first_error() {
+                return Err(Diagnostic::error(title).key(table));
+            }
+            self.check_uses(&table, invariant.uses())?;
+        }
+        if let Some(metrics) = &self.metrics {
+            self.check_uses("metrics", metrics.uses())?;
+        }
+        Ok(())
     }
 
-    /// The error for an event or a field that is not declared.
-    fn unknown(&self, &Use { event, field, .. }: &Use<'_>) -> Option<Diagnostic> {
-        let Some(declared) = self.events.get(event) else {
-            let help = suggest(event, "events in [system.events]", self.events.keys().map(String::as_str));
-            return Some(Diagnostic::error(format!("unknown event `{event}`")).help(help));
+    /// Checks that the events and the fields to which a table refers are declared.
+    fn check_uses(&self, table: &str, uses: Vec<Use<'_>>) -> Result<(), Diagnostic> {
+        for Use { key, event, field } in uses {
+            let key = format!("{table}.{key}");
+            let Some(declared) = self.events.get(event) else {
+                let help = suggest(event, "events in [system.events]", self.events.keys().map(String::as_str));
+                return Err(Diagnostic::error(format!("unknown event `{event}`")).key(key).help(help));
+            };
+            let fields = declared.field_names();
+            if let Some(field) = field
+                && !fields.iter().any(|known| known == field)
+            {
+                let help = suggest(field, "its fields", fields.iter().map(String::as_str));
+                let error = Diagnostic::error(format!("the event `{event}` has no field `{field}`"));
+                return Err(error.key(key).help(help));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the placeholders in the texts and the steps of a role, by filling them in for one of its nodes.
+    fn check_texts(&self, node: &Node) -> Result<(), Diagnostic> {
+        let role = &self.roles[&node.role];
+        let table = format!("roles.{}", node.role);
+        let values = Values::new();
+        let scope = self.scope(node, &values);
+        let check =
+            |key: &str, text: &Template| text.validate(scope).map_err(|error| error.key(format!("{table}.{key}")));
+
+        for (name, version) in &role.versions {
+            for (index, arg) in version.args.iter().flatten().enumerate() {
+                check(&format!("versions.{name}.args.{index}"), arg)?;
+            }
+        }
+        for (index, arg) in role.args.iter().enumerate() {
+            check(&format!("args.{index}"), arg)?;
+        }
+        for (name, value) in &role.env {
+            check(&format!("env.{name}"), value)?;
+        }
+
+        // A path may have dots, so it cannot be a part of an error's key.
+        for text in role.files.values() {
+            check("files", text)?;
+        }
+        for entry in role.disk.values() {
+            entry.validate(scope).map_err(|error| error.key(format!("{table}.disk")))?;
+        }
+
+        role.after_start.validate(&format!("{table}.after_start"), Place::OnServer, self.connect(), scope)?;
+        role.dump.validate(&format!("{table}.dump"), Place::OnServer, self.connect(), scope)?;
+        role.init.validate(&format!("{table}.init"), Place::Init, self.connect(), scope)?;
+        Ok(())
+    }
+
+    /// Checks the requests that a client sends: its handshake, its operations, and the steps of `setup` and of actions.
+    fn check_requests(&self) -> Result<(), Diagnostic> {
+        let client = &self.roles[CLIENT];
+        let connect = self.connect();
+        let no_values = Values::new();
+        let scope = self.scope(self.named(CLIENT)[0], &no_values);
+
+        if client.connect.is_some() || !client.operations.is_empty() {
+            let of_connection = connect.validate("roles.client.connect", scope)?;
+            if !client.operations.is_empty() {
+                let model = client.history.clone().unwrap_or_default().model();
+                client.operations.validate(model, connect, self.scope(scope.this, &of_connection))?;
+            }
+        }
+
+        self.setup.validate("setup", Place::Step, connect, scope)?;
+        for (name, steps) in &self.actions {
+            steps.validate(&format!("actions.{name}"), Place::Step, connect, scope)?;
+        }
+        Ok(())
+    }
+
+    /// Rejects the keys that have no effect if the client has no `operations`. Some of them also apply to steps, and
+    /// are allowed if the scenario has such a step.
+    fn check_client_without_operations(&self) -> Result<(), Diagnostic> {
+        let client = &self.roles[CLIENT];
+        if !client.operations.is_empty() {
+            return Ok(());
+        }
+        if !self.trial {
+            return Err(no_effect("trial", "it needs `operations` in the role `client`").key("trial"));
+        }
+
+        let unused = |key: &str, why: &str| Err(no_effect(key, why).key(format!("roles.client.{key}")));
+        let are_all_commands = self.steps().all(|step| step.run.is_some());
+        if are_all_commands && let Some(key) = self.connect().key_of_requests() {
+            return unused(key, "it needs `operations`, or a step with `send` or `http`");
+        }
+        if self.connect().leader_only {
+            return unused("connect.leader_only", "it needs `operations`");
+        }
+
+        let runs_nothing = client.executable().is_none() && self.steps().next().is_none();
+        let key_of_programs = first_set([
+            ("env", !client.env.is_empty()),
+            ("files", !client.files.is_empty()),
+            ("mounts", !client.mounts.is_empty()),
+            ("terminal", client.terminal.is_some()),
+        ]);
+        if runs_nothing && let Some(key) = key_of_programs {
+            return unused(key, "a client that only connects runs no program");
+        }
+        Ok(())
+    }
+
+    /// The steps of the actions, of `setup` and of each `after_start`.
+    fn steps(&self) -> impl Iterator<Item = &Request> {
+        let after_starts = self.roles.values().map(|role| &role.after_start);
+        self.actions.values().chain([&self.setup]).chain(after_starts).flat_map(|steps| steps.iter())
+    }
+
+    /// Rejects a `dump` that would never be compared. Only the final workload of the built-in client compares dumps.
+    fn check_dump(&self) -> Result<(), Diagnostic> {
+        let Some((name, _)) = self.roles.iter().find(|(_, role)| !role.dump.is_empty()) else { return Ok(()) };
+        let replicas = self.nodes().iter().filter(|node| !self.roles[&node.role].dump.is_empty());
+        let why = if self.roles[CLIENT].operations.is_empty() {
+            "it needs `operations` in the role `client`"
+        } else if replicas.count() < 2 {
+            "it needs at least two servers with this key, whose replies are compared"
+        } else {
+            return Ok(());
         };
-        let fields = declared.field_names();
-        let field = field.filter(|field| fields.iter().all(|known| known != field))?;
-        let help = suggest(field, "its fields", fields.iter().map(String::as_str));
-        Some(Diagnostic::error(format!("the event `{event}` has no field `{field}`")).help(help))
+        Err(no_effect("dump", why).key(format!("roles.{name}.dump")))
     }
+}
+
+/// Checks the names of the entries of a table in `[system]`.
+fn check_names_in<'a>(table: &str, names: impl Iterator<Item = &'a String>) -> Result<(), Diagnostic> {
+    for name in names {
+        let is_valid = name.starts_with(|c: char| c.is_ascii_alphabetic())
+            && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
+        if !is_valid {
+            let title = format!("expected a name of letters, digits, `-` and `_`, found {name:?}");
+            return Err(Diagnostic::error(title).key(format!("{table}.{name}")));
+        }
+    }
+    Ok(())
 }

@@ -1,0 +1,253 @@
+//! The table `[system]` as the scenario declares it, before any draw.
+//!
+//! The executables, events and actions of a system must be known before its first run, so they cannot come from the
+//! [`Params`] of a run. They are read from the plain TOML table instead. That table has not been validated, so an
+//! invalid value counts as absent here. Each run then checks that its parameters agree with what was declared.
+
+use std::collections::BTreeSet;
+
+use seedbed::program::Executable;
+use seedbed::scenario::Diagnostic;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use toml::{Table, Value};
+
+use crate::programs::base::template::CLIENT;
+use crate::programs::config::operations;
+use crate::programs::config::params::Params;
+use crate::programs::config::request::Requests;
+use crate::programs::config::role::{Mount, Role, Source, Version, installed};
+use crate::programs::wire::SHELL;
+
+/// The system of a scenario with `name = "programs"`; see "Programs" in the Seedbed book. It holds `[system]` as
+/// written, before any draw.
+#[derive(Default, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct Programs(Table);
+
+/// A command that runs somewhere in the cluster.
+struct PlacedCommand<'a> {
+    executable: &'a str,
+    /// The name of the role or the node on which it runs.
+    on: &'a str,
+}
+
+impl Programs {
+    pub(super) fn has(&self, key: &str) -> bool {
+        self.0.contains_key(key)
+    }
+
+    /// Returns the value of a key, or the default if it is absent or invalid. [`Params`] reports invalid values.
+    pub(super) fn read<T: DeserializeOwned + Default>(&self, key: &str) -> T {
+        self.0.get(key).and_then(|value| value.clone().try_into().ok()).unwrap_or_default()
+    }
+
+    pub(super) fn roles(&self) -> impl Iterator<Item = (&String, &Value)> {
+        entries(self.0.get("roles"))
+    }
+
+    pub(super) fn role(&self, name: &str) -> Option<&Value> {
+        self.0.get("roles")?.get(name)
+    }
+
+    pub(super) fn any_role_has(&self, key: &str) -> bool {
+        self.roles().any(|(_, role)| role.get(key).is_some())
+    }
+
+    pub(super) fn actions(&self) -> impl Iterator<Item = (&String, &Value)> {
+        entries(self.0.get("actions"))
+    }
+
+    /// The files and directories of the host that are copied to the initial disks.
+    fn copies(&self) -> impl Iterator<Item = &str> {
+        let disk_entries = self.roles().flat_map(|(_, role)| entries(role.get("disk")));
+        disk_entries.filter_map(|(_, entry)| entry.get("copy")?.as_str())
+    }
+
+    /// Returns the `root` of a role, given the name of the role or of one of its nodes.
+    fn root_of(&self, on: &str) -> Option<&str> {
+        let role_of_node = on.rsplit_once('-').map(|(role, _index)| role);
+        let (_, role) = self.roles().find(|(name, _)| *name == on || Some(name.as_str()) == role_of_node)?;
+        role.get("root")?.as_str()
+    }
+
+    /// The paths on the host that the nodes can read: their mounts, the originals of their copies, and their roots.
+    pub(super) fn host_paths(&self) -> BTreeSet<String> {
+        let mut paths: BTreeSet<String> = self.copies().map(str::to_owned).collect();
+        for (name, role) in self.roles() {
+            for mount in role.get("mounts").and_then(Value::as_array).into_iter().flatten() {
+                if let Ok(Mount { host, .. }) = mount.clone().try_into() {
+                    paths.insert(host);
+                }
+            }
+            if let Some(root) = self.root_of(name) {
+                paths.insert(root.to_owned());
+            }
+        }
+        paths
+    }
+
+    /// The executables of the roles and their versions, and those that steps and requests run. Each is listed once.
+    pub(super) fn executables(&self) -> Vec<Executable> {
+        let mut all = Vec::new();
+        let mut commands = Vec::new();
+        for (name, role) in self.roles() {
+            let versions = entries(role.get("versions")).map(|(_, version)| version);
+            for source in [role].into_iter().chain(versions).map(Source::in_table) {
+                match source.command {
+                    // It must be looked up in the root directory, like the commands of steps.
+                    Some(executable) if self.root_of(name).is_some() => {
+                        commands.push(PlacedCommand { executable, on: name });
+                    }
+                    _ => all.extend(source.executable()),
+                }
+            }
+            for requests in requests_of(role) {
+                add_commands(requests, name, &mut commands);
+            }
+        }
+        for steps in self.actions().map(|(_, steps)| steps).chain(self.0.get("setup")) {
+            add_commands(steps, CLIENT, &mut commands);
+        }
+
+        // A shell line makes the copies.
+        if self.copies().next().is_some() {
+            all.push(installed(SHELL));
+        }
+        for PlacedCommand { executable, on } in commands {
+            all.push(match self.root_of(on) {
+                Some(root) => Executable::in_root(root, executable),
+                None => installed(executable),
+            });
+        }
+
+        let mut names = BTreeSet::new();
+        all.retain(|executable| names.insert(executable.name().to_owned()));
+        all
+    }
+
+    /// Returns the first error in the parameters of a run, which includes any disagreement with the declared table.
+    pub(super) fn first_error(&self, params: &Params) -> Option<Diagnostic> {
+        if let Err(error) = params.validate() {
+            return Some(error);
+        }
+        let key = self.first_changed_key(params)?;
+        let help =
+            "executables, events and keys that depend on them cannot be drawn or changed by a fault; see `versions`";
+        Some(Diagnostic::error(format!("`{key}` is not the same in every run")).key(key).help(help))
+    }
+
+    /// Returns the first key that a draw or a fault has changed, although it is declared once for all runs.
+    fn first_changed_key(&self, params: &Params) -> Option<String> {
+        let declared = self.executables();
+        for (name, role) in &params.roles {
+            if !self.is_role_unchanged(name, role, &declared) {
+                return Some(format!("roles.{name}"));
+            }
+        }
+
+        let action_names: BTreeSet<&String> = self.actions().map(|(name, _)| name).collect();
+        let are_actions_unchanged = params.actions.keys().eq(action_names)
+            && params.actions.values().all(|steps| self.are_commands_declared(steps, &declared));
+        let key = if !self.are_commands_declared(&params.setup, &declared) {
+            "setup"
+        } else if !are_actions_unchanged {
+            "actions"
+        } else if self.differs("events", &params.events) {
+            "events"
+        } else if self.differs("selectors", &params.selectors) {
+            "selectors"
+        } else if self.differs("invariants", &params.invariants) {
+            "invariants"
+        } else if self.differs("metrics", &params.metrics) {
+            "metrics"
+        } else {
+            return None;
+        };
+        Some(key.to_owned())
+    }
+
+    /// Whether a role of a run agrees with its table in everything from which the manifest was derived.
+    fn is_role_unchanged(&self, name: &str, role: &Role, declared: &[Executable]) -> bool {
+        let Some(written) = self.role(name) else { return false };
+
+        let versions = role.versions.values().filter_map(Version::executable);
+        let client_program = role.connect.as_ref().and_then(|connect| connect.run.as_ref());
+        let client_program = client_program.map(|command| installed(command.executable()));
+        let mut executables = versions.chain(role.executable()).chain(client_program);
+
+        let handshake = role.connect.as_ref().map(|connect| &connect.handshake);
+        let mut requests = role.operations.all().chain([&role.init, &role.after_start, &role.dump]).chain(handshake);
+
+        let has_operations = !role.operations.is_empty();
+        executables.all(|executable| self.is_declared(&executable, declared))
+            && role.root.as_deref() == self.root_of(name)
+            && requests.all(|requests| self.are_commands_declared(requests, declared))
+            && has_operations == written.get("operations").is_some()
+            && role.ready.is_some() == written.get("ready").is_some()
+    }
+
+    fn are_commands_declared(&self, requests: &Requests, declared: &[Executable]) -> bool {
+        let mut commands = requests.iter().filter_map(|request| request.run.as_ref());
+        commands.all(|command| self.is_declared(&installed(command.executable()), declared))
+    }
+
+    /// Whether an executable is among the declared ones, either as it is or in the root directory of some role.
+    fn is_declared(&self, executable: &Executable, declared: &[Executable]) -> bool {
+        let mut roots = self.roles().filter_map(|(name, _)| self.root_of(name));
+        declared.contains(executable)
+            || roots.any(|root| declared.contains(&Executable::in_root(root, executable.name())))
+    }
+
+    /// Whether the value that a run uses for a key differs from the declared one.
+    fn differs<T: Serialize + DeserializeOwned + Default>(&self, key: &str, used: &T) -> bool {
+        Value::try_from(self.read::<T>(key)).ok() != Value::try_from(used).ok()
+    }
+}
+
+/// The entries of a table. There are none if the value is absent, or is not a table.
+fn entries(table: Option<&Value>) -> impl Iterator<Item = (&String, &Value)> {
+    table.and_then(Value::as_table).into_iter().flatten()
+}
+
+/// The values in the table of a role that can run commands. `connect` is among them because it has the key `run`, as a
+/// request does.
+fn requests_of(role: &Value) -> impl Iterator<Item = &Value> {
+    let own = ["init", "after_start", "dump", "connect"].into_iter().filter_map(|key| role.get(key));
+    let handshake = role.get("connect").and_then(|connect| connect.get("handshake"));
+    let operations = entries(role.get("operations")).map(|(_, requests)| requests);
+    own.chain(handshake).chain(operations)
+}
+
+/// Adds the commands that a request or a list of requests runs. A request without the key `on` runs on `default_on`.
+fn add_commands<'a>(requests: &'a Value, default_on: &'a str, commands: &mut Vec<PlacedCommand<'a>>) {
+    let on = requests.get("on").and_then(Value::as_str).unwrap_or(default_on);
+    if requests.is_str() {
+        commands.push(PlacedCommand { executable: SHELL, on });
+    } else if let Some(list) = requests.as_array() {
+        for request in list {
+            add_commands(request, default_on, commands);
+        }
+    } else if let Some(run) = requests.get("run") {
+        // `run` is either a list that begins with the executable, or a shell line.
+        let executable = run.get(0).and_then(Value::as_str).unwrap_or(SHELL);
+        commands.push(PlacedCommand { executable, on });
+    }
+}
+
+/// Whether the history can have operations of this kind, given the table of the role `client`. The result is `true` if
+/// the table does not tell.
+pub(super) fn may_record(client: &Value, kind: &str) -> bool {
+    let Some(table) = client.get("operations").and_then(Value::as_table) else { return true };
+    let history = client.get("history");
+    // With `one_of`, the operations or the model are known only after the draw.
+    if table.contains_key("one_of") || history.is_some_and(|history| history.get("one_of").is_some()) {
+        return true;
+    }
+    let model = match history.and_then(|history| history.get("model")) {
+        None => "kv",
+        Some(Value::String(model)) => model,
+        Some(_) => return true,
+    };
+    operations::is_recorded(kind, model, |operation| table.contains_key(operation))
+}
