@@ -1,7 +1,7 @@
-//! The disks that the cached steps of `init` leave.
+//! A cache of the disk images that the steps of `init` with `cached = true` produce. All runs of a process share it.
 //!
-//! Each is made in a simulation of its own, with a fixed seed. So it is the same in every process, and a run does not
-//! depend on whether it has made the image or found it.
+//! Each image is made in a simulation of its own, with a fixed seed. So it is the same in every process, and a run does
+//! not depend on whether it has made the image or found it.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -18,17 +18,36 @@ use crate::programs::config::disk::Contents;
 use crate::programs::config::params::Params;
 use crate::programs::wire::execute;
 
-/// How many images are kept although no run uses them.
-const UNUSED: usize = 4;
+/// The number of images beyond which those that no run uses are evicted.
+const CAPACITY: usize = 4;
 
 /// The virtual time that a cached step may take by default.
 const TIMEOUT: Duration = Duration::from_secs(600);
 
-/// The images by the text of their recipes, with the most recently used last.
-static IMAGES: Mutex<Vec<(String, Arc<DiskImage>)>> = Mutex::new(Vec::new());
+/// The cache, with the most recently used image last.
+static IMAGES: Mutex<Vec<Cached>> = Mutex::new(Vec::new());
 
-fn images() -> MutexGuard<'static, Vec<(String, Arc<DiskImage>)>> {
+struct Cached {
+    /// The result of [`Recipe::key`].
+    key: String,
+    image: Arc<DiskImage>,
+}
+
+fn images() -> MutexGuard<'static, Vec<Cached>> {
     IMAGES.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Why an image could not be made.
+struct MakeError {
+    /// The index of the step that has failed, if the cause is a step.
+    step: Option<usize>,
+    why: String,
+}
+
+impl MakeError {
+    fn outside_steps(why: impl ToString) -> MakeError {
+        MakeError { step: None, why: why.to_string() }
+    }
 }
 
 /// Everything that determines the image of a node, except for the date and the files of the host.
@@ -41,11 +60,13 @@ pub(super) struct Recipe {
 
 impl Recipe {
     pub(super) fn of(params: &Params, node: &Node) -> Recipe {
-        let (role, values) = (&params.roles[&node.role], Values::new());
+        let role = &params.roles[&node.role];
+        let values = Values::new();
         let scope = params.scope(node, &values);
         let files = role.disk.iter().map(|(path, it)| (path.clone(), it.contents(scope).expect("it is validated")));
         let commands = role.init.iter().take_while(|step| step.cached).filter_map(|step| {
-            Some((params.equip(step.run.as_ref()?.program(scope), node), step.timeout.map_or(TIMEOUT, Time::duration)))
+            let program = params.equip(step.run.as_ref()?.program(scope), node);
+            Some((program, step.timeout.map_or(TIMEOUT, Time::duration)))
         });
         Recipe { files: files.collect(), commands: commands.collect() }
     }
@@ -66,28 +87,34 @@ impl Recipe {
 
     /// The image that [`hold_images`] has provided for the current run, or `None` if no step is cached.
     pub(super) fn image(&self) -> Option<Arc<DiskImage>> {
+        if self.steps() == 0 {
+            return None;
+        }
         // Another thread may have provided other executables since, so the key is compared without them.
-        let end = (self.steps() > 0).then(|| format!(" {:?} {self:?}", time::date()))?;
-        images().iter().rfind(|(known, _)| known.ends_with(&end)).map(|(_, image)| image.clone())
+        let end_of_key = format!(" {:?} {self:?}", time::date());
+        images().iter().rfind(|cached| cached.key.ends_with(&end_of_key)).map(|cached| cached.image.clone())
     }
 
-    /// An error has the index of its step, if it has one.
-    fn make(&self, date: Date) -> Result<DiskImage, (Option<usize>, String)> {
+    /// Makes the image, by running the steps in a simulation with one node.
+    fn make(&self, date: Date) -> Result<DiskImage, MakeError> {
         let recipe = self.clone();
         let work = move || async move {
-            recipe.write_files().await.map_err(|why| (None, why))?;
+            recipe.write_files().await.map_err(MakeError::outside_steps)?;
             let mut notes = String::new();
             for (index, (program, timeout)) in recipe.commands.into_iter().enumerate() {
                 let ended = execute(program, timeout).await;
-                notes.extend(ended.killed_daemon().map(|note| format!("\n{note}")));
-                ended.judge().map_err(|problem| (Some(index), format!("{problem}{notes}")))?;
+                if let Some(note) = ended.killed_daemon() {
+                    notes += &format!("\n{note}");
+                }
+                ended.judge().map_err(|problem| MakeError { step: Some(index), why: format!("{problem}{notes}") })?;
             }
-            DiskImage::capture().await.map_err(|error| (None, error.to_string()))
+            DiskImage::capture().await.map_err(MakeError::outside_steps)
         };
         let limit = self.commands.iter().map(|(_, timeout)| *timeout).sum::<Duration>() + TIMEOUT;
         let simulation = Simulation::builder().date(date).build().expect("the default settings are valid");
         let ended = simulation.run(|sim| sim.wait(sim.client("init", work()), limit));
-        ended.map_err(|error| (None, error.to_string()))?.value.map_err(|error| (None, error.to_string()))?
+        let waited = ended.map_err(MakeError::outside_steps)?.value;
+        waited.map_err(MakeError::outside_steps)?
     }
 }
 
@@ -97,25 +124,37 @@ pub(crate) fn hold_images(params: &Params, date: Date) -> Result<Box<dyn Any>, D
     for node in params.nodes().iter().filter(|node| params.roles[&node.role].init.iter().any(|step| step.cached)) {
         let recipe = Recipe::of(params, node);
         let key = recipe.key(date);
-        let found = images().iter().find(|(known, _)| *known == key).map(|(_, image)| image.clone());
-        let image = found.map_or_else(|| recipe.make(date).map(Arc::new), Ok).map_err(|(step, why)| {
-            let (init, table) = (&params.roles[&node.role].init, format!("roles.{}.init", node.role));
-            let help = "a cached step cannot reach other nodes, and can read only the host files in `mounts`\n\
-                        remove `cached` to see which files the step could not find";
-            let error = Diagnostic::error("this step failed").help(format!("{why}\n{help}"));
-            error.key(init.key(&table, step.unwrap_or(0)))
-        })?;
-        let mut images = images();
-        // Another thread may have added the same image, which must then stay while this run lasts.
-        let image = images.extract_if(.., |(known, _)| *known == key).next().map_or(image, |(_, image)| image);
-        images.push((key, image.clone()));
-        held.push(image);
-        let mut surplus = images.len().saturating_sub(UNUSED);
-        images.retain(|(_, image)| {
-            let is_dropped = surplus > 0 && Arc::strong_count(image) == 1;
-            surplus -= usize::from(is_dropped);
-            !is_dropped
-        });
+        let found = images().iter().find(|cached| cached.key == key).map(|cached| cached.image.clone());
+        let image = match found {
+            Some(image) => image,
+            None => Arc::new(recipe.make(date).map_err(|error| diagnose(params, node, error))?),
+        };
+        held.push(remember(key, image));
     }
     Ok(Box::new(held))
+}
+
+/// Makes an image the most recently used one, and evicts others if the cache is full. Returns the image to hold.
+fn remember(key: String, mut image: Arc<DiskImage>) -> Arc<DiskImage> {
+    let mut images = images();
+    // Another thread may have added the same image, which must then stay while this run lasts.
+    if let Some(index) = images.iter().position(|cached| cached.key == key) {
+        image = images.remove(index).image;
+    }
+    images.push(Cached { key, image: image.clone() });
+
+    let is_unused = |cached: &Cached| Arc::strong_count(&cached.image) == 1;
+    while images.len() > CAPACITY
+        && let Some(oldest_unused) = images.iter().position(is_unused)
+    {
+        images.remove(oldest_unused);
+    }
+    image
+}
+
+fn diagnose(params: &Params, node: &Node, MakeError { step, why }: MakeError) -> Diagnostic {
+    let help = "a cached step cannot reach other nodes, and can read only the host files in `mounts`\n\
+                remove `cached` to see which files the step could not find";
+    let key = params.roles[&node.role].init.key(&format!("roles.{}.init", node.role), step.unwrap_or(0));
+    Diagnostic::error("this step failed").help(format!("{why}\n{help}")).key(key)
 }

@@ -20,7 +20,7 @@ pub(super) async fn write(entries: &BTreeMap<String, Contents>) -> Result<(), St
             Contents::File(bytes) => fs::write(path, bytes).await.map_err(|error| cannot(&error))?,
             Contents::Directory => fs::create_dir_all(path).await.map_err(|error| cannot(&error))?,
             Contents::Copy(original) => {
-                // A program reads the host, so that a bundle keeps these files like all others.
+                // A program makes the copy, because a bundle includes the host files that programs have read.
                 let line = r#"cp -RT /.original "$0" && chmod -R u+w "$0""#;
                 let copy = Program::new(SHELL).args(["-c", line, path]).mount(original, "/.original");
                 execute(copy, Duration::from_secs(3600)).await.judge().map_err(|problem| cannot(&problem))?;
@@ -32,9 +32,11 @@ pub(super) async fn write(entries: &BTreeMap<String, Contents>) -> Result<(), St
 
 /// Removes everything from the disk of the running node.
 pub(super) async fn clear() -> std::io::Result<()> {
+    // The search is breadth-first, so each directory is listed after its parent. The first entry is the root.
     let mut directories = vec![String::new()];
-    for index in 0.. {
-        let Some(directory) = directories.get(index).cloned() else { break };
+    let mut visited = 0;
+    while let Some(directory) = directories.get(visited).cloned() {
+        visited += 1;
         for name in fs::read_dir(format!("{directory}/")).await? {
             let path = format!("{directory}/{name}");
             if fs::symlink_metadata(&path).await?.is_dir() {

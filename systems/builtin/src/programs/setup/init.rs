@@ -1,4 +1,4 @@
-//! What happens on a server before its first start, and again after its disk was wiped.
+//! Prepares a server's disk from the keys `disk` and `init`: before its first start, and again after a wipe.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -11,13 +11,13 @@ use seedbed::{NodeId, fs, node, time};
 
 use super::cache::Recipe;
 use super::steps::Steps;
-use super::{MARGIN, disk};
+use super::{deadline_on_server, disk};
 use crate::programs::base::PAUSE;
 use crate::programs::config::params::Params;
 
 thread_local! {
-    // Each run has a thread of its own. A mark on the disk could be lost to a fault, and the node would then erase data
-    // that the server still has.
+    // The nodes whose disks are prepared. Each run has a thread of its own. A marker file would not do: a fault could
+    // destroy it, and the node would then erase data that the server still has.
     static PREPARED: RefCell<BTreeSet<NodeId>> = RefCell::default();
 }
 
@@ -31,10 +31,13 @@ pub(super) fn is_prepared(node: NodeId) -> bool {
 /// it succeeds.
 pub(crate) async fn prepare(params: &Rc<Params>) {
     let this = node::this();
-    let is_wiped = async || fs::read_dir("/").await.is_ok_and(|names| names.is_empty());
-    if !params.roles[&params.this().role].needs_preparation() || is_prepared(this) && !is_wiped().await {
+    if !params.roles[&params.this().role].needs_preparation() {
         return;
     }
+    if is_prepared(this) && !is_wiped().await {
+        return;
+    }
+
     PREPARED.with_borrow_mut(|prepared| prepared.remove(&this));
     let is_first = node::incarnation() == 1 && setup_time_left().is_some();
     while let Err(error) = attempt(params, is_first).await {
@@ -47,6 +50,11 @@ pub(crate) async fn prepare(params: &Rc<Params>) {
     PREPARED.with_borrow_mut(|prepared| prepared.insert(this));
 }
 
+async fn is_wiped() -> bool {
+    fs::read_dir("/").await.is_ok_and(|names| names.is_empty())
+}
+
+/// Erases the disk of the running server, and prepares it. `is_first` is true at its first boot, during the setup.
 async fn attempt(params: &Rc<Params>, is_first: bool) -> Result<(), Diagnostic> {
     let this = params.this();
     let of_disk = |why: String| {
@@ -54,17 +62,25 @@ async fn attempt(params: &Rc<Params>, is_first: bool) -> Result<(), Diagnostic> 
         Diagnostic::error(title).help(why).key(format!("roles.{}", this.role))
     };
     disk::clear().await.map_err(|error| of_disk(error.to_string()))?;
+
     let recipe = Recipe::of(params, this);
     // Only for the first boot is it certain that the cache has the image, whatever else this process has run.
-    let done = match recipe.image().filter(|_| is_first) {
-        Some(image) => image.restore().await.map(|()| recipe.steps()).map_err(|error| of_disk(error.to_string()))?,
-        None => recipe.write_files().await.map(|()| 0).map_err(of_disk)?,
+    let cached_steps = match recipe.image().filter(|_| is_first) {
+        Some(image) => {
+            image.restore().await.map_err(|error| of_disk(error.to_string()))?;
+            recipe.steps()
+        }
+        None => {
+            recipe.write_files().await.map_err(of_disk)?;
+            0
+        }
     };
-    // A step's error is more informative than the timeout of the wait for the servers, so it must occur first.
-    let deadline = is_first.then(|| super::deadline().checked_sub(MARGIN)).flatten();
+
+    let deadline = if is_first { deadline_on_server() } else { None };
     let steps = Steps { params, table: format!("roles.{}.init", this.role), deadline };
-    steps.run(&params.roles[&this.role].init, done).await.map_err(|failed| failed.error)?;
-    // Only a wipe may leave the disk empty. Programs find this directory in any case.
+    steps.run_from(&params.roles[&this.role].init, cached_steps).await.map_err(|failed| failed.error)?;
+
+    // An empty disk would look wiped at the next boot. Programs see `/tmp` in any case, so creating it is harmless.
     fs::create_dir_all("/tmp").await.map_err(|error| of_disk(error.to_string()))?;
     fs::names::syncfs().await.map_err(|error| of_disk(error.to_string()))
 }

@@ -35,9 +35,16 @@ const MARGIN: Duration = Duration::from_millis(100);
 /// The help for an error that more time may cure.
 pub(super) const MORE_TIME: &str = "if the servers are just slow, raise `setup` in [run]";
 
-/// When the setup must have finished. A scenario can also list its workload in another phase.
+/// The time by which the setup must have finished. If a scenario lists the workload `ready` in another phase, it gets
+/// ten seconds, as the setup phase does by default.
 pub(super) fn deadline() -> Instant {
     time::now() + setup_time_left().unwrap_or(Duration::from_secs(10)).saturating_sub(MARGIN)
+}
+
+/// The deadline for the steps that a server runs during the setup. A step's error is more informative than the timeout
+/// of the wait for the servers, so it must occur first.
+fn deadline_on_server() -> Option<Instant> {
+    deadline().checked_sub(MARGIN)
 }
 
 /// Waits for the servers, and runs the steps of `setup`. Returns whether all has succeeded.
@@ -48,7 +55,7 @@ pub(super) async fn run(params: &Rc<Params>) -> bool {
     if !ready::wait(params).await {
         return false;
     }
-    if let Err(failed) = steps.run(&params.setup, 0).await {
+    if let Err(failed) = steps.run(&params.setup).await {
         // A cluster that fails to form in one run of a hundred has a bug, and must not end the whole sweep.
         if time::now() + PAUSE >= deadline {
             time_out_setup(params.with_last_output(failed.error));
@@ -57,9 +64,13 @@ pub(super) async fn run(params: &Rc<Params>) -> bool {
         }
         return false;
     }
-    // An administrator's steps lie long before the faults. Their results, such as a schema, must not get lost.
-    for server in params.nodes().iter().filter(|node| node.role != CLIENT && !params.setup.is_empty()) {
-        _ = run_on(server.id, fs::names::syncfs()).await;
+
+    // In reality, the setup would precede the faults by a long time. So no power loss may undo its results, such as a
+    // schema.
+    if !params.setup.is_empty() {
+        for server in params.nodes().iter().filter(|node| node.role != CLIENT) {
+            _ = run_on(server.id, fs::names::syncfs()).await;
+        }
     }
     true
 }
@@ -77,8 +88,7 @@ pub(super) async fn after_starts(params: Rc<Params>, mut ready_lines: mpsc::Unbo
 
 async fn after_start(params: &Rc<Params>) {
     let this = params.this();
-    // A step's error is more informative than the timeout of the wait for the servers, so it must occur first.
-    let deadline = setup_time_left().and_then(|_| deadline().checked_sub(MARGIN));
+    let deadline = if setup_time_left().is_some() { deadline_on_server() } else { None };
     let steps = Steps { params, table: format!("roles.{}.after_start", this.role), deadline };
     match steps.run_here(&params.roles[&this.role].after_start).await {
         Ok(()) => params.starts.borrow_mut().entry(this.id).or_default().has_run_steps = true,
@@ -86,7 +96,7 @@ async fn after_start(params: &Rc<Params>) {
     }
 }
 
-/// The event that an action has succeeded.
+/// The name of the event that occurs when an action has succeeded.
 pub(super) fn action_event(name: &str) -> String {
     format!("action.{name}")
 }
@@ -94,7 +104,7 @@ pub(super) fn action_event(name: &str) -> String {
 /// Runs the steps of an action. Faults can keep a step from getting an answer, so only a wrong answer is an error.
 pub(super) async fn act(cx: Client<Params>, name: String) {
     let steps = Steps { params: &cx.params, table: format!("actions.{name}"), deadline: None };
-    match steps.run(&cx.params.actions[&name], 0).await {
+    match steps.run(&cx.params.actions[&name]).await {
         Ok(()) => event::observe_named(&action_event(&name), toml::Table::new()),
         Err(failed) if failed.is_unexpected => refuse(failed.error),
         Err(_) => {}

@@ -1,4 +1,4 @@
-//! The wait for the servers.
+//! Waits during the setup until all servers are ready, and explains what a server lacks if it never is.
 
 use std::time::Duration;
 
@@ -16,23 +16,23 @@ use crate::programs::wire::stream::get_accepted;
 pub(super) async fn wait(params: &Params) -> bool {
     let deadline = super::deadline();
     for node in params.nodes().iter().filter(|node| node.role != CLIENT) {
-        let mut lack = "has not started".to_owned();
+        let mut last_reason = "has not started".to_owned();
         let wait = async {
             while let Err(why) = check(params, node).await {
-                lack = why;
+                last_reason = why;
                 time::sleep(Duration::from_millis(10)).await;
             }
         };
         if time::timeout_at(deadline, wait).await.is_err() {
             let help = format!("{}\n  {MORE_TIME}", params.last_output(node));
-            fail_as_not_ready(format!("at the end of the setup phase, {} {lack}\n  {help}", node.name));
+            fail_as_not_ready(format!("at the end of the setup phase, {} {last_reason}\n  {help}", node.name));
             return false;
         }
     }
     true
 }
 
-/// An error says what the node lacks.
+/// Checks once whether a server is ready. An error says why not, as a predicate that follows the name of the node.
 async fn check(params: &Params, node: &Node) -> Result<(), String> {
     check_ready(params, node).await?;
     let has_run_steps = params.starts.borrow().get(&node.id).is_some_and(|start| start.has_run_steps);

@@ -1,4 +1,4 @@
-//! Steps that run once, in order.
+//! Runs the steps of `init`, `after_start`, `setup` and actions in order, with their keys `on`, `retry` and `repeat`.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -40,18 +40,28 @@ pub(super) struct Failed {
 }
 
 impl Steps<'_> {
-    /// Runs the steps from the one at `first` on. A server runs them itself, and other nodes leave them to `client-0`.
-    pub(super) async fn run(&self, steps: &Requests, first: usize) -> Result<(), Failed> {
+    /// Runs all the steps. See [`Steps::run_from`].
+    pub(super) async fn run(&self, steps: &Requests) -> Result<(), Failed> {
+        self.run_from(steps, 0).await
+    }
+
+    /// Runs the steps from the one at index `first` on. A server or a client runs them itself. The operator that
+    /// performs an action has no role in the scenario, and leaves them to `client-0`.
+    pub(super) async fn run_from(&self, steps: &Requests, first: usize) -> Result<(), Failed> {
         let this = self.params.nodes().iter().find(|known| known.id == node::this());
         let home = this.unwrap_or(self.params.named(CLIENT)[0]);
         let mut values = Values::new();
         for (index, step) in steps.iter().enumerate().skip(first) {
-            let targets = step.on.as_ref().map(|on| self.params.named(on).into_iter().map(Some).collect());
-            for target in targets.unwrap_or(vec![None]) {
-                let place = if step.run.is_some() { target.unwrap_or(home) } else { home };
+            let targets = match &step.on {
+                Some(on) => self.params.named(on).into_iter().map(Some).collect(),
+                None => vec![None],
+            };
+            for target in targets {
+                // A command runs on its target, whereas `send` and `http` are sent to it.
+                let runs_on = if step.run.is_some() { target.unwrap_or(home) } else { home };
                 let began_ns = history::now_ns();
                 let was_undisturbed = || fault_free_since().is_some_and(|since| since <= began_ns);
-                values = self.persist(step, place, target, &values).await.map_err(|problem| Failed {
+                values = self.run_step(step, runs_on, target, &values).await.map_err(|problem| Failed {
                     is_unexpected: matches!(problem, Problem::Unmatched(_)) && was_undisturbed(),
                     error: self.error(step, target.unwrap_or(home), &problem).key(steps.key(&self.table, index)),
                 })?;
@@ -62,10 +72,11 @@ impl Steps<'_> {
 
     /// Runs the steps on the running server, which also receives their requests. Each is repeated until it succeeds.
     pub(super) async fn run_here(&self, steps: &Requests) -> Result<(), Failed> {
-        let (this, mut values) = (self.params.this(), Values::new());
+        let this = self.params.this();
+        let mut values = Values::new();
         for (index, step) in steps.iter().enumerate() {
             let step = Request { retry: true, ..step.clone() };
-            values = self.persist(&step, this, Some(this), &values).await.map_err(|problem| Failed {
+            values = self.run_step(&step, this, Some(this), &values).await.map_err(|problem| Failed {
                 is_unexpected: true,
                 error: self.error(&step, this, &problem).key(steps.key(&self.table, index)),
             })?;
@@ -73,27 +84,33 @@ impl Steps<'_> {
         Ok(())
     }
 
-    /// Attempts a step, and with `retry` again until it succeeds.
-    async fn persist(
+    /// Attempts a step once, or with `retry` until it succeeds. Returns `values` with the groups of its reply.
+    async fn run_step(
         &self,
         step: &Request,
-        place: &Node,
+        runs_on: &Node,
         target: Option<&Node>,
         values: &Values,
     ) -> Result<Values, Problem> {
-        let (mut earlier, left) = (None, Rc::new(Cell::new(step.repeat.unwrap_or(1))));
+        // The successes of all attempts count towards `repeat`.
+        let successes_needed = Rc::new(Cell::new(step.repeat.unwrap_or(1)));
+        let mut earlier_problem = None;
         loop {
-            let problem = match self.attempt(step, place, target, values, &left).await {
+            let problem = match self.attempt(step, runs_on, target, values, &successes_needed).await {
                 Ok(values) => return Ok(values),
                 Err(problem) => problem,
             };
             if !step.retry {
                 return Err(problem);
-            } else if self.deadline.is_some_and(|deadline| time::now() + PAUSE >= deadline) {
-                // The deadline may have cut the last attempt short.
-                return Err(earlier.filter(|_| matches!(problem, Problem::NoReply(_))).unwrap_or(problem));
             }
-            earlier = Some(problem);
+            if self.deadline.is_some_and(|deadline| time::now() + PAUSE >= deadline) {
+                // The deadline may have cut the last attempt short, and the one before then says more.
+                return Err(match (problem, earlier_problem) {
+                    (Problem::NoReply(_), Some(earlier)) => earlier,
+                    (problem, _) => problem,
+                });
+            }
+            earlier_problem = Some(problem);
             time::sleep(PAUSE).await;
         }
     }
@@ -101,7 +118,7 @@ impl Steps<'_> {
     async fn attempt(
         &self,
         step: &Request,
-        place: &Node,
+        runs_on: &Node,
         target: Option<&Node>,
         values: &Values,
         successes_needed: &Rc<Cell<u64>>,
@@ -120,7 +137,7 @@ impl Steps<'_> {
             unsent: successes_needed.clone(),
         };
         let attempt = sender.send_all();
-        run_on(place.id, attempt).await.unwrap_or_else(|| Err(Problem::NotSent(format!("{} is down", place.name))))
+        run_on(runs_on.id, attempt).await.unwrap_or_else(|| Err(Problem::NotSent(format!("{} is down", runs_on.name))))
     }
 
     fn error(&self, step: &Request, node: &Node, problem: &Problem) -> Diagnostic {
@@ -161,8 +178,13 @@ impl Sender {
         for sender in senders {
             results.extend(sender.await);
         }
-        // The others have taken over the requests of a connection that has failed, unless they had finished by then.
-        let wanted = results.iter().position(|result| result.is_ok() == (self.unsent.get() == 0));
+        // If a connection has failed, the others have taken over its requests, unless they had finished by then. So the
+        // step has succeeded if nothing remains unsent.
+        let wanted = if self.unsent.get() == 0 {
+            results.iter().position(Result::is_ok)
+        } else {
+            results.iter().position(Result::is_err)
+        };
         results.swap_remove(wanted.expect("a request remains unsent only after a problem"))
     }
 
@@ -171,7 +193,11 @@ impl Sender {
         let mut session = Session::new(&self.params, self.server.as_ref());
         while let Some(unsent) = self.unsent.get().checked_sub(1) {
             self.unsent.set(unsent);
-            session.step(&self.step, &mut self.values).await.inspect_err(|_| self.unsent.update(|it| it + 1))?;
+            if let Err(problem) = session.step(&self.step, &mut self.values).await {
+                // Another connection, or the next attempt, must send this request again.
+                self.unsent.update(|unsent| unsent + 1);
+                return Err(problem);
+            }
         }
         Ok(self.values)
     }
