@@ -1,4 +1,5 @@
-//! The built-in client for any server: it only connects.
+//! The workloads of a client that has neither `operations` nor a program. They only check that the servers accept
+//! connections, so they suit any protocol.
 
 use std::time::Duration;
 
@@ -20,24 +21,28 @@ impl Op for Connection {
     const KINDS: &'static [&'static str] = &["connect"];
 }
 
+/// Connects to a node, records the outcome, and pauses. Returns whether the node has accepted the connection.
 async fn attempt(cx: &Client<Params>, node: NodeId) -> bool {
     let call = cx.invoke(Connection(node));
     let Connect { port, timeout, .. } = cx.params.connect();
     let outcome = get_accepted(node, port.expect("it has been validated"), timeout.duration()).await;
-    let is_open = outcome.as_ref().inspect_err(|error| call.note_error(error)).is_ok();
+    if let Err(error) = &outcome {
+        call.note_error(error);
+    }
+    let is_accepted = outcome.is_ok();
     call.end_with(outcome.map_err(|_| OpError::Failed));
     time::sleep(rand::duration(Duration::ZERO, Duration::from_millis(100))).await;
-    is_open
+    is_accepted
 }
 
-/// Connects to one server after another.
+/// The workload `connect`: it connects to random servers until its phase ends.
 pub(crate) async fn any(cx: Client<Params>, _: NoArgs) {
     while cx.running() && cx.params.is_set_up() {
         attempt(&cx, cx.params.draw_server().id).await;
     }
 }
 
-/// Connects to each server, until that succeeds.
+/// The workload `connect-all`: it connects to each surviving server, until that succeeds.
 pub(crate) async fn all(cx: Client<Params>, _: NoArgs) {
     for node in server::surviving(&cx.params) {
         while !attempt(&cx, node.id).await {}

@@ -14,7 +14,10 @@ use serde::{Serialize, Serializer};
 use super::log::Log;
 use crate::programs::config::history::Checker;
 
-/// An operation of a client. The checker reads the log, and this stands for it in traces and reports.
+/// An operation of any client, in the form in which traces and reports print it.
+///
+/// The checkers do not read these, but the events in the [`Log`]. Each operation refers to that log, so that a check
+/// can reach it from the history of a finished run.
 #[derive(Clone)]
 pub(crate) struct Printed {
     kind: &'static str,
@@ -26,6 +29,7 @@ pub(crate) struct Printed {
 }
 
 impl Printed {
+    /// The operation for an invocation in Jepsen's format, whose field `f` names the function.
     pub(crate) fn of(log: &Rc<Log>, invocation: &Value) -> Printed {
         let f = invocation.field("f").and_then(Value::name).unwrap_or("txn");
         let kind = Printed::KINDS.iter().find(|kind| **kind == f).unwrap_or(&"other");
@@ -36,6 +40,7 @@ impl Printed {
         Printed { kind, fields, text, class: class(f, invocation), log: log.clone() }
     }
 
+    /// The operation for a line of output, under the model `none`.
     pub(crate) fn line(log: &Rc<Log>, line: &str) -> Printed {
         let fields = Rc::new([("value", Value::String(line.into()))]);
         Printed { kind: "line", fields, text: format!("{line:?}"), class: OpClass::Other, log: log.clone() }
@@ -48,7 +53,7 @@ impl Serialize for Printed {
     }
 }
 
-/// A transaction is a read if all its micro-operations are, such as `[:r :x nil]`.
+/// Classifies an operation. A transaction is a read if all its micro-operations are reads, such as `[:r :x nil]`.
 fn class(f: &str, invocation: &Value) -> OpClass {
     let is_read = |step: &Value| match step {
         Value::Seq(words) => matches!(words.first().and_then(Value::name), Some("r" | "read")),
@@ -102,7 +107,7 @@ impl Op for Printed {
     }
 }
 
-/// The `value` of an `ok`, if it has one.
+/// The field `value` of a successful completion, if it has one.
 #[derive(Clone, Hash)]
 pub(crate) struct Answer(pub Option<Value>);
 
@@ -178,6 +183,7 @@ pub(super) fn log_of(run: &Finished) -> Option<Rc<Log>> {
     run.history.of::<Printed>().first().map(|first| first.op.log.clone())
 }
 
+/// Checks the history, if the scenario has selected this checker.
 fn judge(run: &Finished, checker: Checker) -> Result<Verdict, String> {
     let operations = run.history.of::<Printed>();
     let Some(log) = log_of(run).filter(|log| log.settings.checker() == Some(checker)) else {
@@ -187,7 +193,8 @@ fn judge(run: &Finished, checker: Checker) -> Result<Verdict, String> {
         return Ok(verdict);
     }
     let options = Options { budget: run.budget, ..log.settings.options() };
-    match log.recorder.borrow().check(&options, &|nth| operations.get(nth).map_or(u32::MAX, |it| it.process)) {
+    let process_of = |nth: usize| operations.get(nth).map_or(u32::MAX, |operation| operation.process);
+    match log.recorder.borrow().check(&options, &process_of) {
         Ok(()) => Ok(Verdict::Pass),
         Err(Rejected::Violated(violation)) => Ok(Verdict::Fail(violation)),
         Err(Rejected::Vacuous(why)) => Ok(Verdict::Vacuous(why)),

@@ -5,8 +5,8 @@
 
 use seedbed::rand;
 
-/// The number of keys that have four bytes.
-const MOST: u64 = 1000;
+/// The number of keys from `k000` to `k999`. A longer key would not be valid Base64.
+const MAX_KEYS: u64 = 1000;
 
 pub(super) fn key(index: u64) -> String {
     format!("k{index:03}")
@@ -43,24 +43,28 @@ impl Keys {
         {
             self.active.push(new);
         }
-        key(self.active[rand::below(among.min(self.active.len() as u64)) as usize].index)
+        let slot = rand::below(among.min(self.active.len() as u64)) as usize;
+        key(self.active[slot].index)
     }
 
-    /// Counts an attempt to write a key, and retires the key after `limit` of them. A limit of 0 is none.
+    /// Counts an attempt to write a key, and retires the key after `limit` of them. A limit of 0 means no limit.
     pub(super) fn note_write(&mut self, written: &str, limit: u64) {
-        let Some(place) = self.active.iter().position(|active| key(active.index) == written) else { return };
-        self.active[place].writes += 1;
-        if self.active[place].writes == limit
+        let Some(slot) = self.active.iter().position(|active| key(active.index) == written) else { return };
+        self.active[slot].writes += 1;
+        if self.active[slot].writes == limit
             && let Some(new) = self.create()
         {
-            self.active[place] = new;
+            self.active[slot] = new;
         }
     }
 
+    /// Returns a new key, or `None` if all have been handed out.
     fn create(&mut self) -> Option<Active> {
-        (self.count < MOST).then(|| {
-            self.count += 1;
-            Active { index: self.count - 1, writes: 0 }
-        })
+        if self.count >= MAX_KEYS {
+            return None;
+        }
+        let index = self.count;
+        self.count += 1;
+        Some(Active { index, writes: 0 })
     }
 }

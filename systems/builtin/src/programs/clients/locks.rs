@@ -1,4 +1,7 @@
-//! The two operations of the model `mutex`, which belong together.
+//! The operations `acquire` and `release` of the model `mutex`.
+//!
+//! A lock can remain taken after its client has crashed or lost a reply. This module keeps track of such locks, so that
+//! the history accounts for them, and so that the final workload can release them.
 
 use std::rc::Rc;
 
@@ -9,6 +12,7 @@ use super::log::{Log, Process};
 use crate::programs::base::PAUSE;
 use crate::programs::base::template::Values;
 use crate::programs::config::operations::Kind;
+use crate::programs::session::Position;
 use crate::programs::wire::{Problem, Reply};
 
 /// How often a release is sent at most.
@@ -37,19 +41,22 @@ pub(super) struct Leftover {
     may_be_late: bool,
 }
 
-/// What has become of the leftovers of a lock.
+/// The result of [`Invoker::release_leftovers`].
 pub(super) enum Leftovers {
-    /// Each has been sent its release, or has a lease. So the lock must become free.
+    /// A release has been sent for each leftover, or the lock has a lease. So the lock must become free.
     Released,
-    /// The release of one needs a reply that was lost, so the lock may rightly stay taken.
+    /// The release of some leftover needs a group of a reply that was lost, so the lock may rightly stay taken.
     Unreleasable,
 }
 
 /// A client that crashes never releases its lock, and the servers may then rightly give it to another.
 impl Drop for Hold {
     fn drop(&mut self) {
-        let (key, values) = (std::mem::take(&mut self.key), std::mem::take(&mut self.values));
-        self.log.abandoned.borrow_mut().extend(self.owner.take().map(|owner| (key.clone(), owner)));
+        let key = std::mem::take(&mut self.key);
+        let values = std::mem::take(&mut self.values);
+        if let Some(owner) = self.owner.take() {
+            self.log.abandoned.borrow_mut().push((key.clone(), owner));
+        }
         if !self.is_settled {
             let leftover = Leftover { key, values, may_be_late: !self.is_held };
             self.log.leftovers.borrow_mut().push(leftover);
@@ -58,49 +65,69 @@ impl Drop for Hold {
 }
 
 impl Invoker<'_> {
-    /// Tries to take a lock. The first result is for [`Invoker::release`], if there may be something to release.
+    /// Tries to take a lock. Besides the result, it returns a [`Hold`] for [`Invoker::release`], unless the acquire has
+    /// certainly failed.
     pub(super) async fn acquire(&mut self, key: &str) -> (Option<Hold>, Result<(), Unsuccessful>) {
         let owner = self.new_value();
-        let open = self.invoke(Kind::Acquire.name(), Some(key), text(&owner));
+        let pending = self.invoke(Kind::Acquire.name(), Some(key), text(&owner));
         let values = self.arguments(&[("key", key), ("value", &self.padded(&owner))]);
         let log = self.log.clone();
         let mut hold = Hold { key: key.to_owned(), owner: Some(owner), is_held: false, is_settled: false, values, log };
-        let result = self.send(Kind::Acquire, &mut hold.values, true).await.map(drop);
+        let result = self.send(Kind::Acquire, &mut hold.values, Position::First).await.map(drop);
+        self.record_abandoned();
+        pending.end(result.as_ref().map(|()| None).map_err(Unsuccessful::cause));
+
+        if result.as_ref().is_err_and(|unsuccessful| unsuccessful.outcome == OpError::Failed) {
+            // There is nothing to release, so dropping the hold must leave nothing behind.
+            hold.is_settled = true;
+            hold.owner = None;
+            return (None, result);
+        }
+        hold.is_held = result.is_ok();
+        (Some(hold), result)
+    }
+
+    /// Records a release with an unknown outcome for each lock that a client has abandoned. This lets the checker
+    /// accept an acquire to which the servers have since given that lock.
+    fn record_abandoned(&self) {
+        // The client's own process has a pending acquire, and so cannot invoke anything else.
+        let other_process = Process { number: 1, ..self.process };
+        let is_final = false;
         for (key, owner) in self.log.abandoned.take() {
-            let deputy = Process { number: 1, ..self.process };
-            let release = self.log.invoke(deputy, Kind::Release.name(), Some(&key), text(&owner), false);
+            let release = self.log.invoke(other_process, Kind::Release.name(), Some(&key), text(&owner), is_final);
             release.end(Err((OpError::Unknown, "its client abandoned the lock".to_owned())));
         }
-        open.end(result.as_ref().map(|()| None).map_err(Unsuccessful::cause));
-        hold.is_held = result.is_ok();
-        hold.is_settled = result.as_ref().is_err_and(|it| it.outcome == OpError::Failed);
-        hold.owner.take_if(|_| hold.is_settled);
-        (Some(hold).filter(|hold| !hold.is_settled), result)
     }
 
     /// Releases a lock, with a few attempts.
     pub(super) async fn release(&mut self, mut hold: Hold) -> Result<(), Unsuccessful> {
         let release = self.operations.get(Kind::Release).expect("the model needs it");
-        // A release that does not name its owner frees the lock of anyone, so it must be sent exactly when it is due.
+        // A release that does not name its owner frees the lock whoever holds it. So it is sent only if this client
+        // certainly holds the lock, and is repeated only if it has certainly had no effect.
         let names_owner = hold.values.keys().any(|word| word != "key" && release.uses(word));
-        if !(hold.is_held || names_owner && self.session.can_send(release, &hold.values)) {
+        let should_send = hold.is_held || (names_owner && self.session.can_send(release, &hold.values));
+        if !should_send {
             return Ok(());
         }
+
         let owner = hold.owner.take().expect("a hold is released once");
-        let open = self.invoke(Kind::Release.name(), Some(&hold.key), text(&owner));
+        let pending = self.invoke(Kind::Release.name(), Some(&hold.key), text(&owner));
         let is_repeatable = |it: &Unsuccessful| {
             !matches!(it.problem, Problem::Failed(_)) && (names_owner || it.outcome == OpError::Failed)
         };
-        let mut result = self.send(Kind::Release, &mut hold.values, true).await;
+        let mut result = self.send(Kind::Release, &mut hold.values, Position::First).await;
         for _ in 1..ATTEMPTS {
-            if result.as_ref().is_err_and(is_repeatable) {
-                time::sleep(PAUSE).await;
-                result = self.send(Kind::Release, &mut hold.values, true).await;
+            if !result.as_ref().is_err_and(is_repeatable) {
+                break;
             }
+            time::sleep(PAUSE).await;
+            result = self.send(Kind::Release, &mut hold.values, Position::First).await;
         }
+
         hold.is_settled = hold.is_held && is_answered(&result);
-        // Once its holder lets go, the servers may free a lock at any time, as when its lease expires.
-        open.end(match &result {
+        // A release is never recorded as failed. Once the holder lets go, the servers may free the lock at any time,
+        // for example when its lease expires.
+        pending.end(match &result {
             Ok(_) if hold.is_held => Ok(None),
             Ok(_) => Err((OpError::Unknown, "the lock may not have been held".to_owned())),
             Err(unsuccessful) => Err((OpError::Unknown, unsuccessful.problem.to_string())),
@@ -110,10 +137,10 @@ impl Invoker<'_> {
 
     /// Acquires a lock, and releases it at once.
     pub(super) async fn take_and_release(&mut self, key: &str) -> Result<(), Unsuccessful> {
-        match self.acquire(key).await {
-            (Some(hold), acquired) => acquired.and(self.release(hold).await),
-            (None, acquired) => acquired,
-        }
+        let (hold, acquired) = self.acquire(key).await;
+        let Some(hold) = hold else { return acquired };
+        let released = self.release(hold).await;
+        acquired.and(released)
     }
 
     /// Releases a lock for the owners that may have left it taken, unless the servers are to do that. No other client
@@ -131,7 +158,10 @@ impl Invoker<'_> {
         for values in leftovers {
             if !self.session.can_send(release, &values) {
                 result = Leftovers::Unreleasable;
-            } else if is_answered(&self.send(Kind::Release, &mut values.clone(), true).await) {
+                continue;
+            }
+            let released = self.send(Kind::Release, &mut values.clone(), Position::First).await;
+            if is_answered(&released) {
                 self.log.leftovers.borrow_mut().retain(|it| it.values != values || it.may_be_late);
             }
         }

@@ -1,4 +1,7 @@
-//! The events of all clients of a run, as the checkers of Jepsen's histories read them.
+//! The state that all clients of a run share, and the recording of their operations.
+//!
+//! Each operation is recorded twice: as events in Jepsen's format, which the checkers read, and in the history of the
+//! run, from which traces and reports are made.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -25,7 +28,9 @@ use crate::programs::config::params::Params;
 pub(crate) struct Log {
     pub settings: CheckSettings,
     pub(super) recorder: RefCell<Recorder>,
+    /// The number of sessions that have begun.
     sessions: Cell<i64>,
+    /// The last result of [`Log::next_number`].
     numbers: Cell<u64>,
     /// The keys and owners of the locks that their clients will never release.
     pub abandoned: RefCell<Vec<(String, String)>>,
@@ -83,17 +88,22 @@ impl Log {
         self.settings.model().is_some()
     }
 
+    /// Returns the id of a new session. The process numbers of the history are local to a session.
     pub(crate) fn begin_session(&self) -> i64 {
-        self.sessions.replace(self.sessions.get() + 1)
+        let id = self.sessions.get();
+        self.sessions.set(id + 1);
+        id
     }
 
+    /// Records an event of the client with this name. An error says why the history cannot have it.
     pub(crate) fn add(&self, client: &str, session: i64, event: Value) -> Result<(), String> {
         self.recorder.borrow_mut().add(client, session, history::now_ns(), event)
     }
 
     /// Returns a number that is unique within the run.
     pub(super) fn next_number(&self) -> u64 {
-        self.numbers.replace(self.numbers.get() + 1) + 1
+        self.numbers.update(|last| last + 1);
+        self.numbers.get()
     }
 
     /// Records an invocation of the built-in client on the running node.
@@ -104,16 +114,22 @@ impl Log {
         key: Option<&str>,
         value: Value,
         is_final: bool,
-    ) -> Open {
-        let key = key.map(|key| ("key", Value::String(key.into())));
-        let fields = [("f", Value::Keyword(f.into())), ("process", Value::Int(by.number))].into_iter().chain(key);
-        let fields: Vec<_> = fields.chain(is_final.then_some(("final?", Value::Bool(true)))).collect();
-        let call = history::invoke(Printed::of(self, &self.add_own(by, &fields, "invoke", value)));
-        Open { log: self.clone(), by, fields, call }
+    ) -> Pending {
+        let mut fields = vec![("f", Value::Keyword(f.into())), ("process", Value::Int(by.number))];
+        if let Some(key) = key {
+            fields.push(("key", Value::String(key.into())));
+        }
+        if is_final {
+            fields.push(("final?", Value::Bool(true)));
+        }
+        let invocation = self.add_own(by, &fields, "invoke", value);
+        let call = history::invoke(Printed::of(self, &invocation));
+        Pending { log: self.clone(), by, fields, call }
     }
 
-    fn add_own(&self, by: Process, fields: &[(&'static str, Value)], what: &str, value: Value) -> Value {
-        let fields = fields.iter().cloned().chain([("type", Value::Keyword(what.into())), ("value", value)]);
+    /// Records an event of the built-in client, and returns it.
+    fn add_own(&self, by: Process, fields: &[(&'static str, Value)], event_type: &str, value: Value) -> Value {
+        let fields = fields.iter().cloned().chain([("type", Value::Keyword(event_type.into())), ("value", value)]);
         let fields: BTreeMap<_, _> = fields.map(|(name, value)| (Value::Keyword(name.into()), value)).collect();
         let event = Value::Map(fields.into_iter().collect());
         self.add(&node::this().name(), by.session, event.clone()).expect("the built-in client pairs its events");
@@ -121,32 +137,35 @@ impl Log {
     }
 }
 
-/// A process of the history, which has one open operation at most.
+/// A process of the history, which has at most one pending operation.
 #[derive(Clone, Copy)]
 pub(super) struct Process {
     pub session: i64,
     pub number: i64,
 }
 
-/// An operation of the built-in client that has been invoked. If it is dropped, its outcome is unknown.
-pub(super) struct Open {
+/// An operation of the built-in client that has been invoked, but not completed. If it is dropped, its outcome
+/// is unknown.
+pub(super) struct Pending {
     log: Rc<Log>,
     by: Process,
-    /// What its completion repeats.
+    /// The fields of its invocation that its completion repeats.
     fields: Vec<(&'static str, Value)>,
     call: Call<Printed>,
 }
 
-impl Open {
-    /// Records the result, which a write does not have, or the outcome with its cause.
+impl Pending {
+    /// Records the completion. `Ok` has the result, or `None` for a write. `Err` has the outcome and its cause.
     pub(super) fn end(self, result: Result<Option<Value>, (OpError, String)>) {
-        let (what, value) = match &result {
+        let (event_type, value) = match &result {
             Ok(value) => ("ok", value.clone().unwrap_or_default()),
             Err((OpError::Failed, _)) => ("fail", Value::Nil),
             Err((OpError::Unknown, _)) => ("info", Value::Nil),
         };
-        self.log.add_own(self.by, &self.fields, what, value);
-        let result = result.map(Answer).inspect_err(|(_, why)| self.call.note_error(why));
-        self.call.end_with(result.map_err(|(outcome, _)| outcome));
+        self.log.add_own(self.by, &self.fields, event_type, value);
+        if let Err((_, why)) = &result {
+            self.call.note_error(why);
+        }
+        self.call.end_with(result.map(Answer).map_err(|(outcome, _)| outcome));
     }
 }

@@ -1,4 +1,4 @@
-//! The main workload of the built-in client.
+//! The workload `mixed` of the built-in client, which performs random operations during the main phase.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -113,14 +113,17 @@ impl Mixed {
         // An operation may fail in no time, and the clock must advance nevertheless.
         time::sleep(rand::duration(Duration::from_micros(10), Duration::from_millis(1))).await;
         loop {
-            let (burst, now) = (client.log.burst.get(), history::now_ns());
+            let burst = client.log.burst.get();
+            let now = history::now_ns();
             if burst.left == 0 {
+                // The first client to find a burst used up schedules the next one.
                 let idle = rand::duration(Duration::ZERO, self.idle.duration());
                 client.log.burst.set(Burst { begins_ns: now + time::nanos(idle), left: 1 + rand::below(self.burst) });
             } else if burst.begins_ns > now {
                 time::sleep(Duration::from_nanos(burst.begins_ns - now)).await;
             } else {
-                return client.log.burst.set(Burst { left: burst.left - 1, ..burst });
+                client.log.burst.set(Burst { left: burst.left - 1, ..burst });
+                return;
             }
         }
     }
@@ -128,7 +131,10 @@ impl Mixed {
     /// Waits until `max_rate` allows another operation. This is a token bucket, in the form of the generic cell rate
     /// algorithm (ITU-T I.371).
     async fn await_budget(&self, client: &Invoker<'_>) {
-        let Some(interval_ns) = 1_000_000_000_u64.checked_div(self.max_rate) else { return };
+        if self.max_rate == 0 {
+            return;
+        }
+        let interval_ns = 1_000_000_000 / self.max_rate;
         let now = history::now_ns();
         let due = client.log.next_due_ns.get().max(now);
         client.log.next_due_ns.set(due + interval_ns);
@@ -150,8 +156,13 @@ impl Mixed {
 /// Rejects the arguments about keys if the scenario has fixed the keys. A swarm then does not draw them.
 pub(crate) fn check(cx: &Client<Params>, args: Mixed) -> Result<(), Diagnostic> {
     let client = &cx.params.roles[CLIENT];
-    let given = [("active_keys", args.active_keys.is_some()), ("writes_per_key", args.writes_per_key > 0)];
-    let Some((argument, _)) = given.into_iter().find(|(_, is_given)| *is_given) else { return Ok(()) };
+    let argument = if args.active_keys.is_some() {
+        "active_keys"
+    } else if args.writes_per_key > 0 {
+        "writes_per_key"
+    } else {
+        return Ok(());
+    };
     let help = match client.keys {
         Some(_) => "remove `keys` from the role `client`, so that the workload can choose its keys",
         None if !client.operations.has_keys() => "it needs operations with `{key}`",
@@ -160,7 +171,7 @@ pub(crate) fn check(cx: &Client<Params>, args: Mixed) -> Result<(), Diagnostic> 
     Err(Diagnostic::error(format!("`{argument}` has no effect here")).help(help))
 }
 
-/// Draws operations, keys and pauses. No two values are the same.
+/// Performs random operations on random keys, with random pauses, until the phase ends or `ops` is reached.
 pub(crate) async fn run(cx: Client<Params>, args: Mixed) {
     if !cx.params.is_set_up() {
         return;
@@ -168,10 +179,13 @@ pub(crate) async fn run(cx: Client<Params>, args: Mixed) {
     watch::start(&cx, args.active_keys.unwrap_or(cx.params.keys()));
     let mut client = Invoker { draws_lengths: true, ..Invoker::new(&cx.params) };
     client.session.timeout_factor = args.timeout_factor;
-    // The value that it has last seen in each register, for a compare-and-set that can succeed.
+
+    // The value that this client has last seen in each register, for a compare-and-set that can succeed.
     let mut seen = BTreeMap::new();
     let mut broken_connections = 0;
-    for _ in (0..).take_while(|number| cx.running() && (args.ops == 0 || *number < args.ops)) {
+    let mut performed = 0;
+    while cx.running() && (args.ops == 0 || performed < args.ops) {
+        performed += 1;
         match client.of_model.model {
             Model::Lock => {
                 let key = args.draw_key(&client, &cx.params);
@@ -182,13 +196,7 @@ pub(crate) async fn run(cx: Client<Params>, args: Mixed) {
                 }
             }
             Model::ListAppend if client.operations.has(Kind::Begin) => {
-                let step = |_| {
-                    let key = args.draw_key(&client, &cx.params);
-                    let value = (!rand::chance(args.reads)).then(|| client.new_value());
-                    value.iter().for_each(|_| args.note_write(&client, &key));
-                    (key, value)
-                };
-                let steps: Vec<_> = (0..=rand::below(args.steps)).map(step).collect();
+                let steps = draw_transaction(&client, &cx.params, &args);
                 _ = client.transaction(&steps).await;
             }
             _ => {
@@ -198,6 +206,7 @@ pub(crate) async fn run(cx: Client<Params>, args: Mixed) {
                 }
             }
         }
+
         // Without a pause, a burst would be used up on a server that is down. And each attempt of a client program
         // starts a process, which costs as much as a hundred requests.
         broken_connections = if client.session.is_open() { 0 } else { broken_connections + 1 };
@@ -210,21 +219,44 @@ pub(crate) async fn run(cx: Client<Params>, args: Mixed) {
     }
 }
 
-/// One read or write of a key. Returns the value that it has read or written.
+/// Draws the steps for [`Invoker::transaction`].
+fn draw_transaction(client: &Invoker<'_>, params: &Params, args: &Mixed) -> Vec<(String, Option<String>)> {
+    let length = 1 + rand::below(args.steps);
+    let mut steps = Vec::new();
+    for _ in 0..length {
+        let key = args.draw_key(client, params);
+        if rand::chance(args.reads) {
+            steps.push((key, None));
+        } else {
+            let value = client.new_value();
+            args.note_write(client, &key);
+            steps.push((key, Some(value)));
+        }
+    }
+    steps
+}
+
+/// Performs one read or write of a key. `seen` is the value that the client has last seen there. Returns the value that
+/// it has read or written.
 async fn access(client: &mut Invoker<'_>, key: &str, seen: Option<&String>, args: &Mixed) -> Option<Value> {
     if rand::chance(args.reads) {
         return client.read(key).await.ok().map(|found| found.value);
-    } else if client.operations.has(Kind::Delete) && rand::chance(args.deletes) {
-        // It does not count towards the retirement, since a key that is retired soon would never be deleted.
+    }
+    if client.operations.has(Kind::Delete) && rand::chance(args.deletes) {
+        // A deletion does not count towards `writes_per_key`, since a key that is retired soon would never be deleted.
         _ = client.delete(key).await;
         return None;
     }
+
     args.note_write(client, key);
-    if let Some(old) = seen.filter(|_| client.operations.has(Kind::Cas) && rand::chance(args.cas)) {
+    if let Some(old) = seen
+        && client.operations.has(Kind::Cas)
+        && rand::chance(args.cas)
+    {
         return client.cas(key, old).await.ok().map(|found| found.value);
     }
     let writes: Vec<_> = client.of_model.writes.iter().filter(|kind| client.operations.has(**kind)).collect();
-    // The second kind is an append.
-    let kind = *writes[usize::from(writes.len() > 1 && rand::chance(args.appends))];
+    // Only the model `kv` has two kinds, which are `put` and `append`.
+    let kind = if writes.len() > 1 && rand::chance(args.appends) { *writes[1] } else { *writes[0] };
     client.write(kind, key).await.ok()
 }

@@ -35,7 +35,10 @@ struct Argument(Template);
 impl<'de> Deserialize<'de> for Argument {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Argument, D::Error> {
         let template = Template::deserialize(deserializer)?;
-        template.unknown_word().map_or(Ok(Argument(template)), |error| Err(error.into_serde()))
+        match template.unknown_word() {
+            Some(error) => Err(error.into_serde()),
+            None => Ok(Argument(template)),
+        }
     }
 }
 
@@ -51,8 +54,9 @@ pub(crate) async fn run(cx: Client<Params>, ClientArgs { args }: ClientArgs) {
         Ok(args) => params.program().args(args).spawn(),
         Err(error) => return refuse(error.label("in the arguments of the workload `program`")),
     };
+
     let log = Log::shared(&params);
-    let session = RefCell::new(Session { number: log.begin_session(), log: log.clone(), open: BTreeMap::new() });
+    let session = RefCell::new(Session { number: log.begin_session(), log: log.clone(), pending: BTreeMap::new() });
     child.close_stdin();
     child.watch(move |line, stream| {
         if stream == OutputStream::Stdout
@@ -64,6 +68,7 @@ pub(crate) async fn run(cx: Client<Params>, ClientArgs { args }: ClientArgs) {
         }
         events::observe(&params.events, line);
     });
+
     while child.next_line().await.is_some() {
         if !cx.running() {
             return;
@@ -79,7 +84,7 @@ struct Session {
     log: Rc<Log>,
     number: i64,
     /// The operation that each process has invoked, and not completed.
-    open: BTreeMap<Value, Call<Printed>>,
+    pending: BTreeMap<Value, Call<Printed>>,
 }
 
 impl Session {
@@ -95,17 +100,21 @@ impl Session {
         let event = line.parse::<Value>().ok().filter(|event| matches!(event, Value::Map(_)));
         let event = event.ok_or("expected a history event: a JSON object or an EDN map")?;
         let process = event.field("process").cloned().ok_or("expected a `process` field")?;
-        let what = event.field("type").and_then(Value::name).unwrap_or_default();
-        let call = self.open.remove(&process);
-        if call.is_none() && ["ok", "fail", "info"].contains(&what) {
+        let event_type = event.field("type").and_then(Value::name).unwrap_or_default();
+
+        let call = self.pending.remove(&process);
+        if call.is_none() && ["ok", "fail", "info"].contains(&event_type) {
             return Err("expected an invocation of this process before a completion".to_owned());
         }
         self.log.add(&node::this().name(), self.number, event.clone())?;
         if let (Some(call), Some(error)) = (&call, event.field("error")) {
             call.note_error(error);
         }
-        match (call, what) {
-            (None, _) => _ = self.open.insert(process, history::invoke(Printed::of(&self.log, &event))),
+        match (call, event_type) {
+            (None, _) => {
+                let call = history::invoke(Printed::of(&self.log, &event));
+                self.pending.insert(process, call);
+            }
             (Some(call), "ok") => call.ok(Answer(event.field("value").cloned())),
             (Some(call), "fail") => call.fail(),
             (Some(call), _) => call.unknown(),

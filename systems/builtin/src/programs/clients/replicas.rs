@@ -55,6 +55,7 @@ pub(super) async fn await_agreement(params: &Rc<Params>) {
     log.disagreement.replace(None);
 }
 
+/// Makes one round of dumps, and compares them.
 async fn compare(params: &Rc<Params>, log: &Log) -> Result<(), Disagreement> {
     let mut dumps: Vec<(&Node, Lines)> = Vec::new();
     let mut problems = Vec::new();

@@ -1,4 +1,4 @@
-//! Whether the servers serve: who has answered, and which replies the scenario does not explain.
+//! Tracks which servers have served the built-in client, and which replies have matched no pattern.
 //!
 //! A reply that matches no pattern makes its operation unknown, and a history of unknown operations satisfies any
 //! model. Under faults such replies are normal, and so they are while a server recovers, for a time that the client
@@ -20,13 +20,13 @@ use crate::programs::wire::Unmatched;
 /// to be unmatched only at its timeout, so one client sees no more than six in a run of the default length.
 const RELAPSES: usize = 3;
 
-/// A part of an operation as one server has seen it.
+/// What a client has asked of a server: an operation, or a part of a transaction.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Attempt {
     /// The server that the client has chosen. It may have redirected the request.
     pub server: NodeId,
     pub kind: Kind,
-    /// A server may recover one shard after another.
+    /// The key matters because a server may recover one shard after another.
     pub key: Option<String>,
 }
 
@@ -39,7 +39,7 @@ pub(crate) struct Service {
     relapses: Vec<u64>,
     /// The kinds of operation that have had an unmatched reply.
     pub(super) unmatched: BTreeSet<Kind>,
-    /// The description of the first relapses that were too many.
+    /// The explanation for the verdict, once the relapses have reached [`RELAPSES`].
     pub(super) too_many_relapses: Option<String>,
     /// The servers that have not served since the heal, by name, each with its last problem.
     pub(super) idle_servers: BTreeMap<String, String>,
@@ -56,10 +56,11 @@ impl Service {
         let Some(since) = fault_free_since() else { return };
         self.relapses.retain(|at| *at > since);
         let is_relapse = if since == 0 {
-            // Before the first fault, only a server that is still starting has an excuse.
+            // There has been no fault yet, so the reply counts unless the server may still be starting.
             self.successes.keys().any(|earlier| earlier.server == attempt.server && earlier.key.is_some())
         } else {
-            // An outage gives many clients an error, and must count once.
+            // An outage gives many clients an error, and must count once. So the same attempt must have succeeded since
+            // the last relapse.
             let since = self.relapses.last().copied().unwrap_or(since);
             self.successes.get(attempt).is_some_and(|began| *began > since)
         };
@@ -82,8 +83,8 @@ impl Service {
         }
     }
 
-    /// When the latest successful request for a key began, in virtual nanoseconds. A server that has lost its data can
-    /// still begin a transaction.
+    /// When the latest successful request for a key began, in virtual nanoseconds. Requests without a key do not count,
+    /// because a server that has lost its data can still begin a transaction.
     pub(super) fn last_success(&self) -> u64 {
         self.successes.iter().filter(|(attempt, _)| attempt.key.is_some()).map(|(_, began)| *began).max().unwrap_or(0)
     }

@@ -1,4 +1,4 @@
-//! The trial of the templates at the end of the setup.
+//! The trial at the end of the setup, which checks that the scenario's requests and patterns are right.
 //!
 //! Under faults, a reply that no pattern matches is only an unknown outcome, and a reply without a value is a lost
 //! write. A wrong template would thus test nothing, or report a bug. So each operation must first work without faults.
@@ -23,34 +23,38 @@ const READS: usize = 10;
 
 /// Tries each operation until it works. If one does not by the end of the phase, that is an error in the scenario.
 pub(crate) async fn run(params: &Params) {
-    let (mut client, key, deadline) = (Invoker::new(params), key(0), setup::deadline());
+    let mut client = Invoker::new(params);
+    let key = key(0);
+    let deadline = setup::deadline();
     client.session.is_trial = true;
     params.has_tried.set(true);
+
     let trial = async {
         if client.of_model.model == Model::Lock {
             let mut clients = [client, Invoker::new(params)];
-            clients[1].session.is_trial = true;
-            persist(deadline, Kind::Acquire, async || lock(&mut clients, &key).await).await?;
-            // This shows that the release has worked.
-            let again = async || clients[1].take_and_release(&key).await;
-            return persist(deadline, Kind::Release, again).await;
+            let [holder, rival] = &mut clients;
+            rival.session.is_trial = true;
+            retry_until(deadline, Kind::Acquire, async || lock(holder, rival, &key).await).await?;
+            // If the other client can take the lock now, the release has worked.
+            return retry_until(deadline, Kind::Release, async || rival.take_and_release(&key).await).await;
         }
-        // An object that does not exist yet often has a reply of its own.
-        persist(deadline, client.of_model.read, async || client.read(&key).await.map(drop)).await?;
+        // The first read precedes all writes, because an object that does not exist often has a reply of its own.
+        retry_until(deadline, client.of_model.read, async || client.read(&key).await.map(drop)).await?;
         for kind in client.of_model.writes.iter().filter(|kind| client.operations.has(**kind)) {
-            persist(deadline, *kind, async || write(&mut client, *kind, &key).await).await?;
+            retry_until(deadline, *kind, async || write(&mut client, *kind, &key).await).await?;
         }
         if client.operations.has(Kind::Cas) {
-            persist(deadline, Kind::Cas, async || cas(&mut client, &key).await).await?;
+            retry_until(deadline, Kind::Cas, async || cas(&mut client, &key).await).await?;
         }
         if client.operations.has(Kind::Delete) {
-            persist(deadline, Kind::Delete, async || delete(&mut client, &key).await).await?;
+            retry_until(deadline, Kind::Delete, async || delete(&mut client, &key).await).await?;
         }
         if client.operations.has(Kind::Watch) {
-            persist(deadline, Kind::Watch, async || client.try_watch(params, None, &key).await).await?;
+            retry_until(deadline, Kind::Watch, async || client.try_watch(params, None, &key).await).await?;
         }
         Ok(())
     };
+
     if let Err(Unsuccessful { kind, problem, .. }) = trial.await {
         let mut help = match problem {
             Problem::Unmatched(_) | Problem::Wrong(_) => "`replay --kind log` shows each request and reply".to_owned(),
@@ -65,17 +69,16 @@ pub(crate) async fn run(params: &Params) {
 }
 
 /// Repeats an attempt until it succeeds. At the deadline, a server's last reply is reported in preference to a timeout.
-async fn persist(
+async fn retry_until(
     deadline: Instant,
     kind: Kind,
     mut attempt: impl AsyncFnMut() -> Result<(), Unsuccessful>,
 ) -> Result<(), Unsuccessful> {
-    let mut last = None;
+    let mut last: Option<Unsuccessful> = None;
     let attempts = async {
         while let Err(unsuccessful) = attempt().await {
-            if unsuccessful.problem.is_an_answer()
-                || !last.as_ref().is_some_and(|it: &Unsuccessful| it.problem.is_an_answer())
-            {
+            let had_answer = last.as_ref().is_some_and(|last| last.problem.is_an_answer());
+            if unsuccessful.problem.is_an_answer() || !had_answer {
                 last = Some(unsuccessful);
             }
             time::sleep(PAUSE).await;
@@ -95,21 +98,30 @@ fn wrong(kind: Kind, why: String) -> Unsuccessful {
     Unsuccessful { kind, problem: Problem::Wrong(why), outcome: OpError::Unknown }
 }
 
-/// Writes twice, and reads until the writes show. A pattern may stop at the first of several values.
+/// Writes twice, and reads until the writes are visible. One write would not expose a pattern that stops at the first
+/// of several values.
 async fn write(client: &mut Invoker<'_>, kind: Kind, key: &str) -> Result<(), Unsuccessful> {
     let before = if client.of_model.model == Model::Counter { client.read(key).await?.value } else { Value::Nil };
-    let written = [client.write(kind, key).await?, client.write(kind, key).await?];
-    let expected = match (kind, before, &written) {
-        (_, Value::Int(before), [Value::Int(one), Value::Int(other)]) => vec![Value::Int(before + one + other)],
-        (Kind::Put | Kind::Write, ..) => written[1..].to_vec(),
-        _ => written.to_vec(),
+    let first = client.write(kind, key).await?;
+    let second = client.write(kind, key).await?;
+    let expected = match (before, first, second) {
+        (Value::Int(before), Value::Int(first), Value::Int(second)) => vec![Value::Int(before + first + second)],
+        (_, _, second) if matches!(kind, Kind::Put | Kind::Write) => vec![second],
+        (_, first, second) => vec![first, second],
     };
-    see(client, kind, key, expected).await
+    read_until_seen(client, kind, key, expected).await
 }
 
-/// Reads until the results have had each of the values.
-async fn see(client: &mut Invoker<'_>, after: Kind, key: &str, mut missing: Vec<Value>) -> Result<(), Unsuccessful> {
-    let (kind, mut attempts) = (client.of_model.read, 0);
+/// Reads until the results have shown each of the values, which operations of the kind `after` have written.
+async fn read_until_seen(
+    client: &mut Invoker<'_>,
+    after: Kind,
+    key: &str,
+    mut missing: Vec<Value>,
+) -> Result<(), Unsuccessful> {
+    let kind = client.of_model.read;
+    let is_queue = kind == Kind::Dequeue;
+    let mut attempts = 0;
     loop {
         let Found { value: found, reply } = client.read(key).await?;
         let unseen = |value: &Value| match (&found, value) {
@@ -118,17 +130,25 @@ async fn see(client: &mut Invoker<'_>, after: Kind, key: &str, mut missing: Vec<
             _ => found != *value,
         };
         // A queue returns one value at a time, and any other object must have all at once.
-        if kind == Kind::Dequeue {
+        let first_missing = if is_queue {
             missing.retain(unseen);
+            missing.first()
+        } else {
+            missing.iter().find(|value| unseen(value))
+        };
+        let Some(value) = first_missing else { return Ok(()) };
+
+        // A dequeue that has returned an element has made progress.
+        if !is_queue || found == Value::Nil {
+            attempts += 1;
         }
-        let Some(value) = missing.iter().find(|value| kind == Kind::Dequeue || unseen(value)) else { return Ok(()) };
-        attempts += usize::from(kind != Kind::Dequeue || found == Value::Nil);
         if attempts == READS {
             let value = value.name().map_or_else(|| value.to_string(), str::to_owned);
             let why =
                 format!("expected {value} after `{}` succeeded, found the reply {}", after.name(), quoted(&reply));
             return Err(wrong(kind, why));
-        } else if attempts > 0 {
+        }
+        if attempts > 0 {
             // At the level `eventual` the attempts take four seconds, and so fit twice into the default setup phase.
             time::sleep(if client.is_eventual() { PAUSE * 4 } else { PAUSE / 4 }).await;
         }
@@ -140,7 +160,7 @@ async fn cas(client: &mut Invoker<'_>, key: &str) -> Result<(), Unsuccessful> {
     let written = client.write(Kind::Write, key).await?;
     let old = written.name().expect("a value is a string");
     let new = client.cas(key, old).await?.value;
-    see(client, Kind::Cas, key, vec![new]).await?;
+    read_until_seen(client, Kind::Cas, key, vec![new]).await?;
     match client.cas(key, old).await {
         Err(Unsuccessful { problem: Problem::Failed(_) | Problem::Rejected(_), .. }) => Ok(()),
         Err(Unsuccessful { problem: problem @ (Problem::Unmatched(_) | Problem::Ambiguous(_)), .. }) => {
@@ -166,18 +186,16 @@ async fn delete(client: &mut Invoker<'_>, key: &str) -> Result<(), Unsuccessful>
 }
 
 /// While one client holds the lock, another must not get it.
-async fn lock(clients: &mut [Invoker<'_>; 2], key: &str) -> Result<(), Unsuccessful> {
-    let [holder, rival] = clients;
+async fn lock(holder: &mut Invoker<'_>, rival: &mut Invoker<'_>, key: &str) -> Result<(), Unsuccessful> {
     let (hold, acquired) = holder.acquire(key).await;
     let Some(hold) = hold else { return acquired };
     let mut excluded = Ok(());
     if acquired.is_ok()
         && let (Some(second), result) = rival.acquire(key).await
     {
-        excluded = match result {
-            Ok(()) => Err(wrong(Kind::Acquire, "`ok` matches although another client holds the lock".to_owned())),
-            Err(_) => Ok(()),
-        };
+        if result.is_ok() {
+            excluded = Err(wrong(Kind::Acquire, "`ok` matches although another client holds the lock".to_owned()));
+        }
         _ = rival.release(second).await;
     }
     let released = holder.release(hold).await;

@@ -32,12 +32,12 @@ pub(super) struct ValueFormat {
     bytes: RangeInclusive<usize>,
     /// The length of each value that has been handed out, by its name.
     lengths: BTreeMap<String, usize>,
-    /// The words that the templates spell. Only these may touch a value.
+    /// The words that occur in the templates. Only these may adjoin a value without a delimiter.
     words: BTreeSet<String>,
     /// Whether the trial has had a result with values and only printable characters. Otherwise the protocol is binary,
     /// and any byte may stand beside a value.
     is_text: bool,
-    /// If the trial has had results with nothing but values and delimiters, these delimiters.
+    /// The delimiters of those results of the trial that had nothing but values and delimiters, if there were any.
     separators: Option<BTreeSet<char>>,
     /// Whether the trial has had a result with one value twice.
     has_repeats: bool,
@@ -66,16 +66,17 @@ impl ValueFormat {
         self.lengths.values().min() != self.lengths.values().max()
     }
 
-    /// Gives a new value its length, and returns its name. Unless the length `is_drawn`, it is the greatest; only the
-    /// first value of a run is the shortest.
+    /// Gives a new value its length, and returns its name. If the length is not drawn, the first value of a run gets
+    /// the least length, and all others get the greatest.
     pub(super) fn issue(&mut self, number: u64, is_drawn: bool) -> String {
         let (least, most) = (*self.bytes.start(), *self.bytes.end());
-        let len = match is_drawn {
-            false if self.lengths.is_empty() => least,
-            false => most,
-            // The scenario has chosen the greatest length, so that one is not left to chance.
-            true if least == most || rand::chance(0.25) => most,
-            true => least + 4 * rand::below(((most - least) / 4) as u64) as usize,
+        let len = if !is_drawn {
+            if self.lengths.is_empty() { least } else { most }
+        } else if least == most || rand::chance(0.25) {
+            // The scenario has chosen the greatest length, so that one is drawn more often than the others.
+            most
+        } else {
+            least + 4 * rand::below(((most - least) / 4) as u64) as usize
         };
         let name = format!("v{number:0DIGITS$}");
         self.lengths.insert(name.clone(), len);
@@ -87,7 +88,8 @@ impl ValueFormat {
         name.chars().chain(padding(name).map(char::from)).take(self.len_of(name)).collect()
     }
 
-    /// A name that no client has written has no padding. It is left to the checker of the history.
+    /// The length of the value with this name. A name that no client has written counts as having no padding, which
+    /// leaves it to the checker of the history.
     fn len_of(&self, name: &str) -> usize {
         self.lengths.get(name).copied().unwrap_or(NAME_BYTES)
     }
@@ -121,6 +123,7 @@ impl ValueFormat {
         if result.contains('\0') {
             return Err("expected text, but found a NUL byte".to_owned());
         }
+
         let gaps: Vec<&str> = gaps(result, &spans).collect();
         for (span, around) in spans.iter().zip(gaps.windows(2)) {
             let name = &result[span.start..span.start + NAME_BYTES];
@@ -130,8 +133,12 @@ impl ValueFormat {
                 }
             }
         }
+
         // The reply for an object without values may have any form.
-        let Some(separators) = self.separators.as_ref().filter(|_| !spans.is_empty()) else { return Ok(()) };
+        if spans.is_empty() {
+            return Ok(());
+        }
+        let Some(separators) = &self.separators else { return Ok(()) };
         let is_foreign = |c: char| !c.is_ascii_whitespace() && !separators.contains(&c);
         match gaps.iter().find(|gap| gap.contains(is_foreign)) {
             Some(gap) => Err(format!("expected nothing but values, but found {}", quoted(gap))),
@@ -146,21 +153,24 @@ impl ValueFormat {
 
     /// Where the values are. An error describes the first one that is not complete.
     fn spans(&self, result: &str) -> Result<Vec<Range<usize>>, String> {
-        let span = |(at, name): (usize, &str)| {
+        let mut spans = Vec::new();
+        for (at, name) in find(result) {
             let len = self.len_of(name);
             let pairs = result[at + NAME_BYTES..].bytes().zip(padding(name)).take(len - NAME_BYTES);
-            match NAME_BYTES + pairs.take_while(|(found, expected)| found == expected).count() {
-                intact if intact == len => Ok(at..at + len),
-                intact => Err(format!("expected the {len} bytes of {name}, but found only the first {intact}")),
+            let intact = NAME_BYTES + pairs.take_while(|(found, expected)| found == expected).count();
+            if intact != len {
+                return Err(format!("expected the {len} bytes of {name}, but found only the first {intact}"));
             }
-        };
-        find(result).map(span).collect()
+            spans.push(at..at + len);
+        }
+        Ok(spans)
     }
 }
 
-/// Pseudo-random digits, so that no part of a value fits another value or another offset. Letters could spell a word
-/// that a pattern looks for.
+/// The endless padding for a name. It is pseudo-random, so that no part of a value also fits another value or another
+/// offset. It has only digits, because letters could spell a word that a pattern looks for.
 fn padding(name: &str) -> impl Iterator<Item = u8> {
+    // A linear congruential generator with the multiplier of Knuth's MMIX. Its seed is the name.
     let mut state = name.bytes().fold(0, |state: u64, byte| state << 8 | u64::from(byte));
     std::iter::repeat_with(move || {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);

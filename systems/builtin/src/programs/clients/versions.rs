@@ -23,19 +23,25 @@ pub(super) type Numbers = BTreeMap<Scale, u64>;
 
 /// Reads the numbers from the groups of a reply. A group that is empty has none.
 pub(super) fn numbers_in(groups: &Values) -> Result<Numbers, String> {
-    let parse = |scale: Scale| {
-        let text = groups.get(scale.name()).filter(|text| !text.is_empty())?;
-        let number = text.strip_prefix("0x").map_or_else(|| text.parse(), |hex| u64::from_str_radix(hex, 16));
-        let why = |_| format!("expected an integer as the group `{}`, but found `{text}`", scale.name());
-        Some(number.map(|number| (scale, number)).map_err(why))
-    };
-    Scale::ALL.into_iter().filter_map(parse).collect()
+    let mut numbers = Numbers::new();
+    for scale in Scale::ALL {
+        let Some(text) = groups.get(scale.name()).filter(|text| !text.is_empty()) else { continue };
+        let parsed = match text.strip_prefix("0x") {
+            Some(hex) => u64::from_str_radix(hex, 16),
+            None => text.parse(),
+        };
+        let Ok(number) = parsed else {
+            return Err(format!("expected an integer as the group `{}`, but found `{text}`", scale.name()));
+        };
+        numbers.insert(scale, number);
+    }
+    Ok(numbers)
 }
 
 /// A reply or a notification that has shown a number.
 #[derive(Clone)]
 pub(super) struct Witness {
-    /// As in `write of k000 by client-1`.
+    /// A description such as `write of k000 by client-1`.
     pub what: String,
     pub server: String,
     pub at_ns: u64,
@@ -51,7 +57,7 @@ impl fmt::Display for Witness {
 pub(super) struct Write {
     pub key: String,
     pub invoked_ns: u64,
-    /// When it has completed, or why not. It is unknown while the write is under way.
+    /// The time of its completion, or how it has ended otherwise. The outcome is unknown while the write is under way.
     pub outcome: Result<u64, OpError>,
     pub numbers: Numbers,
 }
@@ -110,9 +116,8 @@ impl Versions {
     /// Notes that an operation has completed with these numbers.
     pub(super) fn complete(&mut self, key: &str, numbers: &Numbers, witness: &Witness) {
         for (&scale, &number) in numbers {
-            let highest = self.highest.entry((scale, scale.scope(key))).or_insert_with(|| (number, witness.clone()));
-            if number > highest.0 {
-                *highest = (number, witness.clone());
+            if self.highest(scale, key).is_none_or(|highest| number > highest) {
+                self.highest.insert((scale, scale.scope(key)), (number, witness.clone()));
             }
         }
     }
@@ -127,12 +132,17 @@ impl Versions {
     ) -> Result<(), Violation> {
         for (&scale, &number) in numbers {
             let name = scale.name();
-            let write = value.and_then(|value| self.writes.get_mut(value)).filter(|write| write.key == key);
-            let known = write.map_or(number, |write| *write.numbers.entry(scale).or_insert(number));
+            // The first reply that has shown a number for a value, or a value for a number, is the reference.
+            let known = match value.and_then(|value| self.writes.get_mut(value)) {
+                Some(write) if write.key == key => *write.numbers.entry(scale).or_insert(number),
+                _ => number,
+            };
             let new = || Change { value: value.map(str::to_owned), witness: witness.clone() };
             let Change { value: other, witness: earlier } =
                 self.changes.entry((scale, known, key.to_owned())).or_insert_with(new);
-            let [value, other] = [value, other.as_deref()].map(describe);
+
+            let value = describe(value);
+            let other = describe(other.as_deref());
             let text = if known != number {
                 format!("{value} of {key} has two {name}s\n  {known} in {earlier}\n  {number} in {witness}")
             } else if value != other {
@@ -150,7 +160,8 @@ impl Floor {
     /// Checks the numbers of the operation that has begun at this floor. A change must exceed the floor.
     pub(super) fn check(&self, numbers: &Numbers, is_change: bool, witness: &Witness) -> Result<(), Violation> {
         for (scale, floor, earlier) in &self.0 {
-            let (name, Some(&number)) = (scale.name(), numbers.get(scale)) else { continue };
+            let Some(&number) = numbers.get(scale) else { continue };
+            let name = scale.name();
             if number < *floor || (is_change && number == *floor) {
                 let how = if number < *floor { "has decreased" } else { "has not increased with a write" };
                 let text = format!("the {name} {how}\n  {floor} in {earlier}\n  {number} in {witness}, begun later");

@@ -6,15 +6,15 @@ use seedbed::history::note_request;
 use seedbed::net::KeepAlive;
 use seedbed::time;
 
-use super::{Address, Meaning, Session, mismatch, silence};
+use super::{Address, Meaning, Position, Session, mismatch, silence};
 use crate::programs::base::template::{Node, Scope, Values};
 use crate::programs::config::request::{Request, Requests};
 use crate::programs::wire::http::{Message, OpenResponse};
 use crate::programs::wire::stream::Stream;
 use crate::programs::wire::{Problem, Unmatched, quoted, readable};
 
-/// A client that only listens needs probes to notice that the server has lost its connection. There are so many that a
-/// partition does not end the subscription.
+/// A client that only listens needs keepalive probes to notice that the server has lost its connection. Their number is
+/// the most that Linux allows, so that a partition does not end the subscription.
 const KEEPALIVE: KeepAlive = KeepAlive { idle: Duration::from_secs(1), interval: Duration::from_secs(1), probes: 127 };
 
 /// The connection of a subscription. Dropping it closes the connection.
@@ -33,7 +33,8 @@ pub(crate) struct Feed<'a> {
 }
 
 impl<'a> Session<'a> {
-    /// Sends requests, the last of which has `each`, and waits until its `ok` matches. The session gives up its link.
+    /// Sends requests, the last of which has `each`, and waits until its `ok` matches.
+    /// The feed takes over the connection, so the session has no link afterwards.
     pub(crate) async fn subscribe(&mut self, requests: &'a Requests, values: &mut Values) -> Result<Feed<'a>, Problem> {
         let feed = self.open_feed(requests, values).await;
         self.close();
@@ -44,8 +45,9 @@ impl<'a> Session<'a> {
         let (request, earlier) = requests.iter().as_slice().split_last().expect("it has been validated");
         self.begin().await?;
         for request in earlier {
-            self.request(request, values, false).await?;
+            self.request(request, values, Position::Later).await?;
         }
+
         let values = self.placeholders(request, values);
         let scope = self.params.scope(self.this, &values);
         let Address { node: server, port } = self.link().address;
@@ -61,12 +63,14 @@ impl<'a> Session<'a> {
                 (text.clone(), text, None)
             }
         };
+
         let mut stream = self.take_stream(scope).await?;
         if let Stream::Tcp(stream) = &stream {
             stream.set_keepalive(Some(KEEPALIVE)).map_err(|error| Problem::NotSent(error.to_string()))?;
         }
         note_request(Some(&server.name), || readable(shown.trim_end()));
         stream.send(&text).await.map_err(Problem::NoReply)?;
+
         let session = Session::new(self.params, None);
         let mut feed = Feed { session, server, request, values, stream, response, text: String::new() };
         let timeout = self.timeout_of(request);
@@ -87,7 +91,7 @@ impl<'a> Feed<'a> {
         self.session.params.scope(self.session.this, &self.values)
     }
 
-    /// Receives until `ok` matches. The text stays, since notifications may precede the confirmation.
+    /// Receives until `ok` matches. The text is kept, since notifications may precede the confirmation.
     async fn confirm(&mut self) -> Result<(), Problem> {
         let ok = self.request.ok.as_ref().expect("it has been validated");
         while ok.find(&self.text, self.scope()).is_none() {
@@ -102,7 +106,9 @@ impl<'a> Feed<'a> {
         let each = self.request.each.as_ref().expect("it has been validated");
         loop {
             let found = each.find(&self.text, self.scope()).filter(|found| found.end > 0);
-            self.check_refusal(found.as_ref().map_or(self.text.len(), |found| found.start))?;
+            // A refusal counts only if it precedes the notification.
+            let skipped = found.as_ref().map_or(self.text.len(), |found| found.start);
+            self.check_refusal(skipped)?;
             if let Some(found) = found {
                 let text = self.text[found.start..found.end].to_owned();
                 self.text.drain(..found.end);
@@ -113,7 +119,7 @@ impl<'a> Feed<'a> {
         }
     }
 
-    /// The problem of a notification that has not come. It shows any text that `each` has not matched.
+    /// Returns the problem for a notification that has not come. It shows any text that `each` has not matched.
     pub(crate) fn silence(&self, what: &str) -> Problem {
         match self.text.trim() {
             "" => Problem::NoReply(what.to_owned()),
@@ -121,7 +127,7 @@ impl<'a> Feed<'a> {
         }
     }
 
-    /// An error if the text up to this offset says that the server refuses or ends the subscription.
+    /// Returns an error if the text before the offset `end` says that the server refuses or ends the subscription.
     fn check_refusal(&self, end: usize) -> Result<(), Problem> {
         let text = &self.text[..end];
         let mut refusals = self.session.patterns(self.request).filter(|(meaning, _)| *meaning != Meaning::Ok);
@@ -137,12 +143,15 @@ impl<'a> Feed<'a> {
             return Err(Problem::NoReply(format!("the response has ended with {}", quoted(&self.text))));
         }
         let received = self.stream.receive().await.map_err(Problem::NoReply)?;
-        self.text += &match &mut self.response {
-            Some(response) => response
-                .decode(received.chars().map(|byte| byte as u8))
-                .map_err(|why| Problem::Unmatched(Unmatched::new(why.to_owned(), &received)))?,
+        let text = match &mut self.response {
+            Some(response) => {
+                // The stream has turned each byte into one character.
+                let bytes = received.chars().map(|byte| byte as u8);
+                response.decode(bytes).map_err(|why| Problem::Unmatched(Unmatched::new(why.to_owned(), &received)))?
+            }
             None => received,
         };
+        self.text += &text;
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! An HTTP request of a session: its connection, its redirects, and what its response proves.
+//! The transport `http`: the connection of a request, its redirects, and the classification of its response.
 
 use std::time::Duration;
 
@@ -26,24 +26,30 @@ impl<'a> Session<'a> {
         timeout: Duration,
     ) -> Result<Answer<'a>, Problem> {
         let began = history::now_ns();
-        // Servers also answer 302 and 303 when they have performed a request. What follows cannot disprove that.
+        // Servers also answer 302 and 303 after they have performed a request. A later response can then no longer
+        // prove that the request has had no effect.
         let mut may_be_performed = false;
         for redirects in 0..=REDIRECTS {
             let (response, host) = self.round_trip(&message, timeout).await.map_err(|problem| match problem {
+                // The original request has been sent, so its outcome is unknown.
                 Problem::NotSent(why) if redirects > 0 => Problem::NoReply(format!("after a redirect, {why}")),
                 problem => problem,
             })?;
+
             let points_to_result = matches!(response.status, 302 | 303);
             let is_accepted = || request.ok.as_ref().is_some_and(|ok| ok.find(&response.text(), scope).is_some());
+            // If `ok` accepts such a response to a write, the write has succeeded, and the redirect is not followed.
             let is_result = points_to_result && !message.is_retrieval() && is_accepted();
-            if let Some(next) = message.redirected(&response, &host).filter(|_| !is_result) {
+            if !is_result && let Some(next) = message.redirected(&response, &host) {
                 may_be_performed |= points_to_result;
                 message = next;
                 continue;
             }
+
             // The death of a server ends a body without a length just as its completion does (RFC 9112, section 8).
             let may_be_cut = response.lacks_length && fault_free_since().is_none_or(|since| since >= began);
             return match self.judge_response(request, scope, &response) {
+                // The caller decides whether a truncated result is usable. No other group could be relied on.
                 Ok(Answer::Accepted(mut reply)) if !may_be_cut || reply.groups.keys().all(|name| name == "value") => {
                     reply.may_be_cut = may_be_cut;
                     Ok(Answer::Accepted(reply))
@@ -70,21 +76,23 @@ impl<'a> Session<'a> {
         // A request to another address has a connection of its own, and leaves the link as it is.
         let is_on_link = (node.id, port) == (own.node.id, own.port);
         let port = port.expect("it has been validated");
-        let idle = self.link().stream.take_if(|_| is_on_link);
+        let idle = if is_on_link { self.link().stream.take() } else { None };
         let is_reused = idle.is_some();
         let mut stream = match idle {
             Some(Stream::Tcp(stream)) => stream,
             _ => stream::connect(node.id, port, timeout).await.map_err(Problem::NotSent)?,
         };
+
         note_request(Some(&node.name), || readable(message.summary().trim_end()));
-        let (host, mut received) = (format!("{}:{port}", node.name), Vec::new());
+        let host = format!("{}:{port}", node.name);
+        let mut received = Vec::new();
         let exchanged = time::timeout(timeout, message.exchange(&mut stream, &host, &mut received)).await;
         let invalid = |why: &str| {
             let reply = String::from_utf8_lossy(&received).into_owned();
             Problem::Unmatched(Unmatched::new(format!("{why}: {}", quoted(&reply)), &reply))
         };
         let response = match exchanged {
-            // A server may announce that it closes an idle connection just as a request is under way.
+            // With 408, a server announces that it closes an idle connection. That may cross a request on its way.
             Ok(Ok(response)) if is_reused && response.status == 408 => Err(self.lost_connection(response.summary())),
             Ok(Ok(response)) => Ok(response),
             Ok(Err(NoResponse::Closed(why))) if is_reused => Err(self.lost_connection(why)),
@@ -93,6 +101,7 @@ impl<'a> Session<'a> {
             Err(_) if received.is_empty() => Err(Problem::NoReply(silence(timeout))),
             Err(_) => Err(invalid("the response is incomplete")),
         }?;
+
         self.observe(&response.summary());
         if is_on_link && response.keeps_alive && !self.params.has_single_use_connections.get() {
             self.link().stream = Some(Stream::Tcp(stream));
@@ -107,18 +116,20 @@ impl<'a> Session<'a> {
         response: &Response,
     ) -> Result<Answer<'a>, Problem> {
         let shown = response.summary();
-        let default = match response.status {
-            _ if request.ok.is_some() => Ok(()),
-            200..300 => Ok(()),
-            _ => Err(Problem::Unmatched(Unmatched::new(format!("the response is {}", quoted(&shown)), &shown))),
+        // The status decides only if there is no `ok`.
+        let default = if request.ok.is_some() || (200..300).contains(&response.status) {
+            Ok(())
+        } else {
+            Err(Problem::Unmatched(Unmatched::new(format!("the response is {}", quoted(&shown)), &shown)))
         };
         let mut answer = self.judge(request, scope, &response.text(), &shown, default)?;
         if let Answer::Accepted(reply) = &mut answer
             && !reply.has_group
             && !reply.is_empty
         {
-            // A header may well repeat a value, for example as an entity tag.
-            (reply.result, reply.is_delimited) = (response.body.clone(), true);
+            // Only the body is the result, because a header may repeat a value, for example as an entity tag.
+            reply.result = response.body.clone();
+            reply.is_delimited = true;
         }
         Ok(answer)
     }

@@ -1,4 +1,7 @@
-//! A client's link to one server at a time: the choice of the server, the handshake and redirects.
+//! Sends the requests of one client, and classifies their replies by the scenario's patterns.
+//!
+//! A [`Session`] has a *link* to one server at a time. It chooses that server, performs the handshake, and follows
+//! redirects. This file has the transports `send` and `run`, `fetch` has HTTP, and `feed` has subscriptions.
 
 mod feed;
 mod fetch;
@@ -27,12 +30,22 @@ const REDIRECTS: usize = 5;
 /// In a trial, a reply counts as complete after this much silence.
 const SILENCE: Duration = Duration::from_millis(20);
 
+/// The server to which a session currently sends its requests.
 struct Link<'a> {
     address: Address<'a>,
-    /// It is opened by the first request that needs it.
+    /// The connection or the client program. It is opened by the first request that needs it.
     stream: Option<Stream>,
     /// The groups of the handshake's replies.
     groups: Values,
+}
+
+/// The position of a request in its operation or transaction.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Position {
+    /// The request may open a new link.
+    First,
+    /// The request must use the current link, since it may depend on the state of that connection.
+    Later,
 }
 
 /// A server's answer to a request.
@@ -41,13 +54,16 @@ enum Answer<'a> {
     Redirected(Address<'a>),
 }
 
-/// What a pattern says about a reply. Of two patterns that match alike, the first in this order counts.
+/// What it means if a pattern matches a reply. If several match, and nothing else decides, the first in this order
+/// wins.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Meaning {
     Redirect,
     Empty,
     Ok,
+    /// The pattern `fail` of the request.
     Fail,
+    /// The pattern `connect.fail`.
     Reject,
     Unknown,
 }
@@ -56,16 +72,16 @@ enum Meaning {
 pub(crate) struct Session<'a> {
     params: &'a Params,
     this: &'a Node,
-    /// The only server, in place of those of `connect`.
+    /// If set, all requests go to this server, in place of those of `connect`.
     server: Option<&'a Node>,
     link: Option<Link<'a>>,
     /// The server that was chosen for the last link, before any redirect.
     entry: Option<&'a Node>,
     /// The server for the next link, in place of a random one.
     chosen: Option<&'a Node>,
-    /// Whether the request has nothing to do with `connect`.
+    /// Whether the current step ignores the table `connect`, including its handshake and its patterns.
     is_local: bool,
-    /// Whether a reply on a stream is read to its end, for [`Reply::extremes`].
+    /// Whether the session belongs to the trial. A reply on a stream is then read to its end, for [`Reply::extremes`].
     pub is_trial: bool,
     /// The factor by which the timeouts for replies are extended.
     pub timeout_factor: u32,
@@ -87,7 +103,7 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Closes the link. Otherwise a late reply, or an open transaction, would be taken for that of the next operation.
+    /// Closes the link, so that a late reply or an open transaction cannot affect the next operation.
     pub(crate) fn close(&mut self) {
         self.link = None;
     }
@@ -108,14 +124,14 @@ impl<'a> Session<'a> {
         self.entry.expect("the first request of an operation chooses a server").id
     }
 
-    /// Sends a request, and adds the groups of its reply to `values`. Only the first request of an operation opens a
-    /// new link, since a later one may depend on the state of the old one.
+    /// Sends a request, follows the replies that match `redirect`, and adds the groups of the last reply to `values`.
     pub(crate) async fn request(
         &mut self,
         request: &Request,
         values: &mut Values,
-        is_first: bool,
+        position: Position,
     ) -> Result<Reply, Problem> {
+        let is_first = position == Position::First;
         if is_first {
             self.begin().await?;
         }
@@ -137,17 +153,20 @@ impl<'a> Session<'a> {
     /// Sends a step. A command, or a URL without a table `connect`, needs neither a server nor a handshake.
     pub(crate) async fn step(&mut self, step: &Request, values: &mut Values) -> Result<Reply, Problem> {
         let Connect { port, run, .. } = self.params.connect();
-        self.is_local = step.run.is_some() || port.is_none() && run.is_none();
-        let address = Address { node: self.this, port: None };
-        if self.is_local {
-            self.link = Some(Link { address, stream: None, groups: Values::new() });
+        let has_transport = port.is_some() || run.is_some();
+        self.is_local = step.run.is_some() || !has_transport;
+        if !self.is_local {
+            return self.request(step, values, Position::First).await;
         }
-        self.request(step, values, !self.is_local).await
+        let address = Address { node: self.this, port: None };
+        self.link = Some(Link { address, stream: None, groups: Values::new() });
+        self.request(step, values, Position::Later).await
     }
 
-    /// Whether the requests have no placeholder that `values` and a link lack.
+    /// Whether `values` and a link together provide all placeholders that the requests use.
     pub(crate) fn can_send(&self, requests: &Requests, values: &Values) -> bool {
-        let (connect, scope) = (self.params.connect(), self.params.scope(self.this, values));
+        let connect = self.params.connect();
+        let scope = self.params.scope(self.this, values);
         let mut all = connect.validate("", scope).expect("it has been validated");
         all.extend(values.clone());
         requests.validate("", Place::Write, connect, Scope { values: &all, ..scope }).is_ok()
@@ -155,31 +174,36 @@ impl<'a> Session<'a> {
 
     /// Discards what an idle server has sent, and opens a new link if there is none or the server has closed it.
     async fn begin(&mut self) -> Result<(), Problem> {
-        if let Some(Link { stream: Some(stream), .. }) = &mut self.link
-            && !stream.receive_rest(Duration::ZERO).await.1
-        {
-            self.close();
+        if let Some(Link { stream: Some(stream), .. }) = &mut self.link {
+            let unsolicited = stream.receive_rest(Duration::ZERO).await;
+            if !unsolicited.is_open {
+                self.close();
+            }
         }
         if self.link.is_some() && !self.params.has_single_use_connections.get() {
             return Ok(());
         }
-        let node = self.server.or(self.chosen.take()).unwrap_or_else(|| self.params.draw_server());
+        let chosen = self.chosen.take();
+        let node = self.server.or(chosen).unwrap_or_else(|| self.params.draw_server());
         self.entry = Some(node);
         self.open(Address { node, port: self.params.connect().port }).await
     }
 
-    /// The problem of a request on a used connection that has ended without a reply.
+    /// Returns the problem of a request on a reused connection that has ended without a reply.
     ///
     /// Some servers close a connection after one reply without saying so. A request that follows at once then never
     /// succeeds, and cannot be repeated safely. If this happens before the first fault, the run does not reuse
     /// connections.
     fn lost_connection(&self, why: String) -> Problem {
-        if self.is_trial || (!self.params.has_tried.get() && fault_free_since() == Some(0)) {
+        // A run that has had a trial knows already how its servers behave.
+        let is_before_first_fault = fault_free_since() == Some(0);
+        if self.is_trial || (!self.params.has_tried.get() && is_before_first_fault) {
             self.params.has_single_use_connections.set(true);
         }
         Problem::NoReply(why)
     }
 
+    /// Replaces the link by one to this address, and performs the handshake.
     async fn open(&mut self, address: Address<'a>) -> Result<(), Problem> {
         self.link = Some(Link { address, stream: None, groups: Values::new() });
         for request in self.params.connect().handshake.iter() {
@@ -188,13 +212,15 @@ impl<'a> Session<'a> {
             let Answer::Accepted(Reply { groups, .. }) = answer else {
                 return Err(failed("a request was redirected".to_owned()));
             };
+            // The reply names the server to use, as that of Redis Sentinel does.
             if groups.contains_key("host") {
                 if self.server.is_some() {
-                    // The request is for this very node, and the rest of the handshake is for another.
+                    // This session must stay with its server, and the rest of the handshake is meant for the other one.
                     break;
                 }
                 let address = self.address_in(&groups).map_err(|problem| failed(problem.to_string()))?;
-                (self.link().address, self.link().stream) = (address, None);
+                self.link().address = address;
+                self.link().stream = None;
             }
             self.link().groups.extend(groups);
         }
@@ -205,13 +231,14 @@ impl<'a> Session<'a> {
         self.link.as_mut().expect("the first request of an operation opens a link")
     }
 
+    /// The address in the groups `host` and `port` of a reply. The port defaults to that of the link.
     fn address_in(&mut self, groups: &Values) -> Result<Address<'a>, Problem> {
         let port = groups.get("port").and_then(|port| port.parse().ok()).or(self.link().address.port);
         Ok(Address { node: self.resolve(&groups["host"])?, port })
     }
 
     fn resolve(&self, host: &str) -> Result<&'a Node, Problem> {
-        // A host name ignores case, and may end with the dot of the root.
+        // A host name is case-insensitive, and ends with a dot if it is fully qualified.
         let name = host.strip_suffix('.').unwrap_or(host);
         let is_named = |node: &&Node| node.name.eq_ignore_ascii_case(name) || node.id.ip().to_string() == host;
         let node = self.params.nodes().iter().find(is_named);
@@ -221,7 +248,8 @@ impl<'a> Session<'a> {
     /// The placeholders of a request on the link: `values`, and those of the link and of the body.
     fn placeholders(&mut self, request: &Request, values: &Values) -> Values {
         let mut all = self.link().groups.clone();
-        all.extend(self.link().address.values().into_iter().chain(values.clone()));
+        all.extend(self.link().address.values());
+        all.extend(values.clone());
         request.with_body(self.params.scope(self.this, &all)).expect("it has been validated")
     }
 
@@ -231,19 +259,23 @@ impl<'a> Session<'a> {
 
     /// Takes the stream of the link, or opens one.
     async fn take_stream(&mut self, scope: Scope<'_>) -> Result<Stream, Problem> {
-        let (Address { node, port }, connect) = (self.link().address, self.params.connect());
-        Ok(match (self.link().stream.take(), &connect.run) {
-            (Some(stream), _) => stream,
-            (None, Some(command)) => Stream::spawn(self.params.equip(command.program(scope).terminal(true), self.this)),
-            (None, None) => {
-                let port = port.expect("it has been validated");
-                Stream::Tcp(stream::connect(node.id, port, connect.timeout.duration()).await.map_err(Problem::NotSent)?)
-            }
-        })
+        if let Some(stream) = self.link().stream.take() {
+            return Ok(stream);
+        }
+        let connect = self.params.connect();
+        if let Some(command) = &connect.run {
+            let program = self.params.equip(command.program(scope).terminal(true), self.this);
+            return Ok(Stream::spawn(program));
+        }
+        let Address { node, port } = self.link().address;
+        let port = port.expect("it has been validated");
+        stream::connect(node.id, port, connect.timeout.duration()).await.map(Stream::Tcp).map_err(Problem::NotSent)
     }
 
+    /// Sends one request over its transport, and classifies the reply.
     async fn exchange(&mut self, request: &Request, values: &Values) -> Result<Answer<'a>, Problem> {
-        let (values, timeout) = (self.placeholders(request, values), self.timeout_of(request));
+        let values = self.placeholders(request, values);
+        let timeout = self.timeout_of(request);
         let scope = self.params.scope(self.this, &values);
         let answer = match request {
             Request { run: Some(command), .. } => self.run(request, command, scope, timeout).await,
@@ -262,6 +294,7 @@ impl<'a> Session<'a> {
         answer
     }
 
+    /// Performs a request with `run`.
     async fn run(
         &mut self,
         request: &Request,
@@ -269,14 +302,25 @@ impl<'a> Session<'a> {
         scope: Scope<'_>,
         timeout: Duration,
     ) -> Result<Answer<'a>, Problem> {
-        note_request(request.uses("host").then_some(&self.link().address.node.name), || readable(&command.line(scope)));
+        // Without `{host}`, it is unknown which server the command talks to.
+        let node = self.link().address.node;
+        let server = if request.uses("host") { Some(node.name.as_str()) } else { None };
+        note_request(server, || readable(&command.line(scope)));
+
         let ended = execute(self.params.equip(command.program(scope), self.this), timeout).await;
-        ended.killed_daemon().filter(|_| self.is_local).into_iter().for_each(note_hint);
+        if self.is_local
+            && let Some(hint) = ended.killed_daemon()
+        {
+            note_hint(hint);
+        }
         self.observe(&ended.output);
         self.judge(request, scope, &ended.output, &ended.output, ended.judge())
     }
 
-    /// Classifies a complete reply. `ok` is tried before `fail`, and only if `default` is not an error.
+    /// Classifies a complete reply. The patterns search `text`, and messages quote `shown`.
+    ///
+    /// `default` is the outcome that the exit code or the HTTP status implies. If it is an error, `ok` cannot override
+    /// it, but the other patterns can, unless the command has timed out.
     fn judge(
         &mut self,
         request: &Request,
@@ -298,6 +342,7 @@ impl<'a> Session<'a> {
         }
     }
 
+    /// Performs a request with `send`.
     async fn send(
         &mut self,
         request: &Request,
@@ -305,27 +350,34 @@ impl<'a> Session<'a> {
         scope: Scope<'_>,
         timeout: Duration,
     ) -> Result<Answer<'a>, Problem> {
-        let (node, connect) = (self.link().address.node, self.params.connect());
+        let connect = self.params.connect();
+        let node = self.link().address.node;
         let is_reused = self.link().stream.is_some();
         let mut stream = self.take_stream(scope).await?;
-        let is_known = connect.run.as_ref().is_none_or(|command| command.words().iter().any(|it| it.uses("host")));
-        note_request(is_known.then_some(&node.name), || readable(text.trim_end()));
+        // Without `{host}`, it is unknown which server a client program talks to.
+        let is_server_known =
+            connect.run.as_ref().is_none_or(|command| command.words().iter().any(|word| word.uses("host")));
+        note_request(is_server_known.then_some(&node.name), || readable(text.trim_end()));
+
         let mut reply = String::new();
         let talk = async {
             stream.send(text).await?;
-            while request.ok.is_some() {
+            if request.ok.is_none() {
+                return Ok((Meaning::Ok, Match::whole("")));
+            }
+            loop {
                 receive_more(&mut stream, &mut reply).await?;
                 // The first match to end counts, so that it does not matter how the reply was split into packets.
                 if let Some(found) = self.matches(request, &reply, scope).into_iter().min_by_key(|(_, it)| it.end) {
                     return Ok(found);
                 }
             }
-            Ok((Meaning::Ok, Match::whole("")))
         };
         let found = time::timeout(timeout, talk).await;
         if !reply.is_empty() {
             self.observe(&reply);
         }
+
         let is_echo = connect.run.is_some() && is_only_echo(&reply, text);
         let has_reply = !(reply.is_empty() || is_echo);
         let (meaning, found) = match (found, &request.ok) {
@@ -335,14 +387,19 @@ impl<'a> Session<'a> {
             (Ok(Err(why)), _) => return Err(Problem::NoReply(why)),
             (Err(_), _) => return Err(Problem::NoReply(silence(timeout))),
         };
-        let judged = reply[..found.end].to_owned();
+
+        let matched_part = reply[..found.end].to_owned();
         let mut extremes = None;
-        if let (true, Meaning::Ok, Some(ok)) = (self.is_trial, meaning, &request.ok) {
-            reply += &stream.receive_rest(SILENCE).await.0;
-            extremes = ok.extremes(&reply, matches!(stream, Stream::Process(..)), scope);
+        if self.is_trial
+            && meaning == Meaning::Ok
+            && let Some(ok) = &request.ok
+        {
+            reply += &stream.receive_rest(SILENCE).await.text;
+            let by_lines = matches!(stream, Stream::Process(..));
+            extremes = ok.extremes(&reply, by_lines, scope);
         }
         self.link().stream = Some(stream);
-        Ok(match self.answer((meaning, found), &judged, &reply)? {
+        Ok(match self.answer((meaning, found), &matched_part, &reply)? {
             Answer::Accepted(reply) => Answer::Accepted(Reply { extremes, ..reply }),
             redirected => redirected,
         })
@@ -376,13 +433,15 @@ impl<'a> Session<'a> {
         self.patterns(request).filter_map(|(meaning, pattern)| Some((meaning, pattern.find(text, scope)?))).collect()
     }
 
-    fn answer(&mut self, (meaning, found): (Meaning, Match), judged: &str, shown: &str) -> Result<Answer<'a>, Problem> {
+    /// Turns the winning match into the outcome of the request. It was found in `text`, and messages quote `shown`.
+    fn answer(&mut self, (meaning, found): (Meaning, Match), text: &str, shown: &str) -> Result<Answer<'a>, Problem> {
         let reply = Reply { text: shown.to_owned(), ..Reply::default() };
         match meaning {
             Meaning::Redirect => self.address_in(&found.groups).map(Answer::Redirected),
             Meaning::Empty => Ok(Answer::Accepted(Reply { is_empty: true, ..reply })),
             Meaning::Ok => {
-                let (result, has_group) = (found.result(judged), found.groups.contains_key("value"));
+                let result = found.result(text);
+                let has_group = found.groups.contains_key("value");
                 Ok(Answer::Accepted(Reply {
                     result,
                     has_group,
@@ -408,15 +467,17 @@ fn is_only_echo(output: &str, input: &str) -> bool {
     rest.is_some_and(|(_, rest)| !rest.contains(char::is_alphanumeric))
 }
 
-/// The problem of a reply that no pattern matches. The patterns have searched `text`, and messages have `shown`.
+/// The problem of a reply that no pattern matches. The patterns have searched `text`, and messages quote `shown`.
 fn mismatch(ok: &ReplyPattern, scope: Scope<'_>, text: &str, shown: &str) -> Problem {
     let why = format!("expected a reply that matches {}, found {}", quoted(ok.as_str()), quoted(shown));
     let is_corrupt = repaired(text).is_some_and(|repaired| ok.find(&repaired, scope).is_some());
     Problem::Unmatched(Unmatched { is_corrupt, ..Unmatched::new(why, shown) })
 }
 
-/// Extends a reply by what arrives next. A long one is extended by a quarter if it keeps arriving, because the patterns
-/// are matched from its beginning each time, and the cost would otherwise grow with the square of its length.
+/// Appends what arrives next to a reply.
+///
+/// The patterns search the reply from its beginning after each call, so their cost could grow with the square of its
+/// length. A long reply is therefore extended by a quarter at a time, as long as more keeps arriving.
 async fn receive_more(stream: &mut Stream, reply: &mut String) -> Result<(), String> {
     const LONG: usize = 16 * 1024;
     let enough = if reply.len() < LONG { 0 } else { reply.len() + reply.len() / 4 };

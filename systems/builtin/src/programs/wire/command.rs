@@ -1,4 +1,4 @@
-//! A command as a request: its output is the reply.
+//! The transport `run`: the request is a command that runs on a node, and its output is the reply.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -45,7 +45,7 @@ impl Command {
         if matches!(self, Command::Direct(words) if !words.first().is_some_and(Template::is_constant)) {
             return Err(Diagnostic::error("expected an executable without placeholders as the first element"));
         }
-        self.words().iter().try_for_each(|word| word.try_fill(scope, str::to_owned).map(drop))
+        self.words().iter().try_for_each(|word| word.validate(scope))
     }
 
     /// The command line, for traces and messages.
@@ -53,7 +53,8 @@ impl Command {
         self.words().iter().map(|word| word.fill(scope)).collect::<Vec<_>>().join(" ")
     }
 
-    /// The program, without the environment of a role. It is a tool, so its crash does not fail the node.
+    /// The program that runs the command, without the environment of a role. The command is not under test, so its
+    /// crash does not fail the node.
     pub(crate) fn program(&self, scope: Scope<'_>) -> Program {
         let program = Program::new(self.executable()).allow_crashes();
         match self {
@@ -67,7 +68,7 @@ impl Command {
 pub(crate) struct Ended {
     /// The exit code, or `None` if the command was killed at its timeout.
     code: Option<i32>,
-    /// The lines of both its streams.
+    /// The lines of its standard output and standard error.
     pub output: String,
     /// The names of the processes that it has left running. They have been killed.
     orphans: Vec<String>,
@@ -75,7 +76,8 @@ pub(crate) struct Ended {
 
 /// Runs a program on the calling node, until it has exited and its output is closed.
 pub(crate) async fn execute(program: Program, timeout: Duration) -> Ended {
-    let (mut child, output) = (program.spawn(), Rc::new(RefCell::new(String::new())));
+    let mut child = program.spawn();
+    let output = Rc::new(RefCell::new(String::new()));
     let lines = output.clone();
     child.watch(move |line, _| lines.borrow_mut().extend([line, "\n"]));
     child.close_stdin();
@@ -88,7 +90,7 @@ pub(crate) async fn execute(program: Program, timeout: Duration) -> Ended {
 }
 
 impl Ended {
-    /// Accepts only the exit code 0.
+    /// Classifies the command by how it has ended, without any pattern. Only the exit code 0 is a success.
     pub(crate) fn judge(&self) -> Result<(), Problem> {
         let output = &self.output;
         let shown = if output.is_empty() { "no output".to_owned() } else { format!("the output {}", quoted(output)) };
@@ -102,7 +104,7 @@ impl Ended {
         }
     }
 
-    /// If the command has left a daemon, the remark that later steps cannot use it.
+    /// If the command has left a daemon running, returns a hint that later steps cannot use that daemon.
     pub(crate) fn killed_daemon(&self) -> Option<String> {
         Some(format!(
             "a step left the daemon `{}` running, and the end of that step has killed it: start and stop it within \

@@ -18,40 +18,42 @@ pub(crate) use command::{Command, SHELL, execute};
 pub(crate) use unmatched::{Unmatched, is_unprintable};
 
 use crate::programs::base::template::Values;
+use pattern::Extremes;
 
 /// A reply that `ok` or `empty` has accepted.
 #[derive(Default)]
 pub(crate) struct Reply {
     /// The part that contains the result: the group `value`, the body of an HTTP response, or else all the text that
-    /// was evaluated.
+    /// the pattern has searched.
     pub result: String,
-    /// Whether that is the group `value`.
+    /// Whether `result` is the group `value`.
     pub has_group: bool,
-    /// Whether that is such a group or a body, and so contains nothing of the protocol's framing.
+    /// Whether `result` is that group or a body, and so contains nothing of the protocol's framing.
     pub is_delimited: bool,
-    /// Whether a fault may have cut it short, since only the end of the connection has ended it.
+    /// Whether a fault may have truncated the reply, because nothing but the end of the connection marked its end.
     pub may_be_cut: bool,
     /// Whether `empty` has accepted it.
     pub is_empty: bool,
-    /// In a trial, two other results: if the reply had arrived byte by byte, and if it had arrived all at once.
-    pub extremes: Option<[String; 2]>,
+    /// During the trial, the other results that a reply on a stream could have had.
+    pub extremes: Option<Extremes>,
     /// The named groups of the pattern.
     pub groups: Values,
     /// The whole reply, for messages.
     pub text: String,
 }
 
-/// Why a request has not succeeded. Each text is a whole clause, or a reply.
+/// Why a request has not succeeded. The text of `Failed`, `Rejected` and `Ambiguous` is the reply. The other texts are
+/// explanations in the form of a clause.
 pub(crate) enum Problem {
-    /// It has reached no server.
+    /// The request has reached no server.
     NotSent(String),
-    /// `fail` of the request has matched the reply.
+    /// The pattern `fail` of the request has matched the reply.
     Failed(String),
-    /// `fail` of `connect` has matched it.
+    /// The pattern `connect.fail` has matched the reply.
     Rejected(String),
-    /// It was sent, and nothing came back.
+    /// The request was sent, and nothing came back.
     NoReply(String),
-    /// The reply leaves the outcome open, as the scenario has foreseen.
+    /// The reply leaves the outcome unknown, for example because `connect.unknown` has matched it.
     Ambiguous(String),
     /// No pattern has matched the reply, or the command has exited with an error.
     Unmatched(Unmatched),
@@ -60,7 +62,7 @@ pub(crate) enum Problem {
 }
 
 impl Problem {
-    /// Whether a server has said anything.
+    /// Whether a server has replied.
     pub(crate) fn is_an_answer(&self) -> bool {
         !matches!(self, Problem::NotSent(_) | Problem::NoReply(_))
     }

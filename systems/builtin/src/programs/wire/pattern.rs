@@ -1,4 +1,4 @@
-//! Regular expressions for replies.
+//! The regular expressions with which a scenario classifies replies, such as `ok` and `fail`.
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -30,15 +30,24 @@ pub(crate) struct Match {
     pub groups: Values,
 }
 
+/// The results of one reply on a stream, for the two extreme ways in which its bytes can arrive. A stream can be split
+/// anywhere, so the result of a read depends on chance unless both show the same state.
+pub(crate) struct Extremes {
+    /// The result if the reply arrives in the smallest pieces, and so ends where the pattern first matches.
+    pub piecemeal: String,
+    /// The result if the reply arrives all at once.
+    pub at_once: String,
+}
+
 impl Match {
     /// The match of a request without a pattern.
     pub(crate) fn whole(text: &str) -> Match {
         Match { start: 0, end: text.len(), groups: Values::new() }
     }
 
-    /// The part of the reply that has the result.
-    pub(crate) fn result(&self, judged: &str) -> String {
-        self.groups.get("value").map_or(judged, String::as_str).to_owned()
+    /// The result of the reply: the group `value`, or else all of `searched`.
+    pub(crate) fn result(&self, searched: &str) -> String {
+        self.groups.get("value").map_or(searched, String::as_str).to_owned()
     }
 }
 
@@ -72,19 +81,22 @@ impl ReplyPattern {
         let regex = self.compile(scope).ok()?;
         let captures = search::captures(&regex, text)?;
         let group = |name: &str| (name.to_owned(), captures.name(name).map_or("", |found| found.as_str()).to_owned());
-        let (whole, groups) = (captures.get(0)?, regex.capture_names().flatten().map(group).collect());
+        let groups = regex.capture_names().flatten().map(group).collect();
+        let whole = captures.get(0)?;
         Some(Match { start: whole.start(), end: whole.end(), groups })
     }
 
-    /// The results of a complete reply on a stream: if it is cut where the pattern first matches, and if it is not cut.
-    /// They must agree, since a stream can be split anywhere, or with `by_lines` after any line.
-    pub(crate) fn extremes(&self, reply: &str, by_lines: bool, scope: Scope<'_>) -> Option<[String; 2]> {
-        // The cost of trying each offset would grow with the square of the length.
+    /// Returns the [`Extremes`] of a complete reply, or `None` if the pattern does not match it. With `by_lines`, the
+    /// stream can be split only after a line, as the output of a client program is.
+    pub(crate) fn extremes(&self, reply: &str, by_lines: bool, scope: Scope<'_>) -> Option<Extremes> {
+        // The cost of trying each offset would grow with the square of the length, so the middle of a long reply is
+        // split only after lines.
         let is_near_an_end = |at: usize| !by_lines && (at < 256 || at + 32 > reply.len());
         let ends = reply.char_indices().filter(|(at, c)| *c == '\n' || is_near_an_end(*at));
         let ends = ends.map(|(at, c)| at + c.len_utf8());
         let first = ends.chain([reply.len()]).find_map(|end| self.find(&reply[..end], scope))?;
-        let whole = self.find(reply, scope).map_or(reply.to_owned(), |found| found.result(reply));
-        Some([first.result(&reply[..first.end]), whole])
+        let piecemeal = first.result(&reply[..first.end]);
+        let at_once = self.find(reply, scope).map_or(reply.to_owned(), |found| found.result(reply));
+        Some(Extremes { piecemeal, at_once })
     }
 }

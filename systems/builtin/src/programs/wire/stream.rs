@@ -15,6 +15,12 @@ pub(crate) enum Stream {
     Process(Child, mpsc::UnboundedReceiver<String>),
 }
 
+/// The result of [`Stream::receive_rest`].
+pub(crate) struct Rest {
+    pub text: String,
+    pub is_open: bool,
+}
+
 /// Opens a TCP connection, or says why that has failed.
 pub(crate) async fn connect(node: NodeId, port: u16, timeout: Duration) -> Result<TcpStream, String> {
     match time::timeout(timeout, TcpStream::connect(node.port(port))).await {
@@ -23,7 +29,8 @@ pub(crate) async fn connect(node: NodeId, port: u16, timeout: Duration) -> Resul
     }
 }
 
-/// Opens a connection, and waits until the server accepts one. The handshake alone shows only that a socket listens.
+/// Opens a connection, and waits until the server accepts one. The TCP handshake alone shows only that a socket
+/// listens, because the kernel completes it before the server calls `accept`.
 pub(crate) async fn get_accepted(node: NodeId, port: u16, timeout: Duration) -> Result<(), String> {
     let before = net::accepted(node.port(port));
     let mut stream = connect(node, port, timeout).await?;
@@ -38,8 +45,8 @@ pub(crate) async fn get_accepted(node: NodeId, port: u16, timeout: Duration) -> 
     if time::timeout(timeout / 2, &mut accepted).await.is_ok() {
         return Ok(());
     }
-    // With `TCP_DEFER_ACCEPT`, the server sees a connection only when data or its end arrives. The end is valid in
-    // every protocol. It does not come at once, since some servers log it as an error.
+    // With `TCP_DEFER_ACCEPT`, the server sees a connection only when data or a FIN arrives. Unlike data, a FIN is
+    // valid in every protocol. It is not sent at once, since some servers log it as an error.
     let _ = stream.shutdown().await;
     let unaccepted = |_| format!("{} listens on port {port}, but does not call accept", node.name());
     time::timeout(timeout / 2, accepted).await.map_err(unaccepted)
@@ -47,12 +54,20 @@ pub(crate) async fn get_accepted(node: NodeId, port: u16, timeout: Duration) -> 
 
 /// The bytes of a request. A character up to U+00FF is one byte, so that a template can spell a binary protocol.
 pub(crate) fn encode(text: &str) -> Vec<u8> {
-    text.chars().flat_map(|c| u8::try_from(c).map_or_else(|_| c.to_string().into_bytes(), |byte| vec![byte])).collect()
+    let mut bytes = Vec::with_capacity(text.len());
+    for c in text.chars() {
+        match u8::try_from(c) {
+            Ok(byte) => bytes.push(byte),
+            Err(_) => bytes.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes()),
+        }
+    }
+    bytes
 }
 
 impl Stream {
     pub(crate) fn spawn(program: Program) -> Stream {
-        let (mut child, (sender, lines)) = (program.spawn(), mpsc::unbounded_channel());
+        let mut child = program.spawn();
+        let (sender, lines) = mpsc::unbounded_channel();
         child.watch(move |line, _| _ = sender.send(format!("{line}\n")));
         Stream::Process(child, lines)
     }
@@ -95,13 +110,14 @@ impl Stream {
         }
     }
 
-    /// Receives until nothing has come for a time. Returns the text, and whether the stream is still open.
-    pub(crate) async fn receive_rest(&mut self, silence: Duration) -> (String, bool) {
-        let mut rest = String::new();
+    /// Receives until nothing has arrived for the time `silence`, or until the stream ends.
+    pub(crate) async fn receive_rest(&mut self, silence: Duration) -> Rest {
+        let mut text = String::new();
         loop {
             match time::timeout(silence, self.receive()).await {
-                Ok(Ok(text)) => rest += &text,
-                ended => return (rest, ended.is_err()),
+                Ok(Ok(more)) => text += &more,
+                Ok(Err(_closed)) => return Rest { text, is_open: false },
+                Err(_timed_out) => return Rest { text, is_open: true },
             }
         }
     }

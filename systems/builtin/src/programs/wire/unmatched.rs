@@ -1,6 +1,6 @@
-//! Replies that match no pattern.
+//! Replies that match no pattern. Reports count them by their *shape*, which leaves out ids, times and other numbers.
 
-/// The most characters of a shape.
+/// The maximum number of characters of a reply that its shape shows.
 const SHAPE_CHARS: usize = 80;
 
 /// A reply that no pattern has matched, or the output of a command that has exited with an error.
@@ -28,6 +28,7 @@ fn shape(reply: &str) -> String {
         let is_status = index == 0 && word.len() == 3 && word.bytes().all(|byte| byte.is_ascii_digit());
         let varies = word.contains(|c: char| c.is_ascii_digit()) && !is_status;
         shape.extend([if varies { "#" } else { word }, &piece[word.len()..]]);
+        // A character has at most four bytes.
         if shape.len() > 4 * SHAPE_CHARS {
             break;
         }

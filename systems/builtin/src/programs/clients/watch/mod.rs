@@ -21,8 +21,7 @@ use super::values::names_in;
 use super::versions::{Witness, numbers_in};
 use crate::programs::base::PAUSE;
 use crate::programs::base::template::{Node, Values};
-use crate::programs::config::operations::Kind;
-use crate::programs::config::operations::scale_of;
+use crate::programs::config::operations::{Kind, scale_of};
 use crate::programs::config::params::Params;
 use crate::programs::config::request::Requests;
 use crate::programs::server;
@@ -30,7 +29,7 @@ use crate::programs::session::Feed;
 use crate::programs::wire::{Problem, quoted};
 use crate::violations::report_violation;
 
-/// How many numbers a subscription that begins in the past goes back at most.
+/// The bound on how many versions or revisions a subscription goes back if it begins in the past.
 const HISTORY: u64 = 30;
 
 /// The subscriptions of a run.
@@ -41,12 +40,13 @@ pub(super) struct Watches {
     violation: Option<Violation>,
 }
 
+/// A subscription that is or was open.
 struct Entry {
     subscription: Rc<RefCell<Subscription>>,
     server: NodeId,
     /// When the client began to subscribe. The confirmation may come from a server that has restarted since.
     requested_ns: u64,
-    /// It is dead once the connection is closed.
+    /// It refers to the `_connection` of the [`Watch`], and so can be upgraded only while the connection is open.
     connection: Weak<()>,
 }
 
@@ -75,7 +75,9 @@ impl<'a> Invoker<'a> {
         let mut values = self.arguments(&[("key", key), ("from", &from.to_string())]);
         let requested_ns = history::now_ns();
         let feed = self.session.subscribe(requests, &mut values).await?;
-        let (server, key) = (feed.server(), requests.uses("key").then(|| key.to_owned()));
+
+        let server = feed.server();
+        let key = requests.uses("key").then(|| key.to_owned());
         let subscription = Rc::new(RefCell::new(Subscription::new(
             format!("the watch of {} on {}", node::this().name(), server.name),
             key.clone(),
@@ -94,7 +96,7 @@ impl<'a> Invoker<'a> {
         Ok(Watch { feed, subscription, key, _connection: connection })
     }
 
-    /// Receives and checks one notification. An error has ended the subscription. Cancel-safe.
+    /// Receives and checks one notification. An error means that the subscription has ended. Cancel-safe.
     async fn receive(&self, watch: &mut Watch<'_>) -> Result<(), Problem> {
         let (text, groups) = watch.feed.next().await?;
         let notification = self.notification(watch, &text, &groups).map_err(|why| {
@@ -105,19 +107,20 @@ impl<'a> Invoker<'a> {
             Problem::Wrong(why)
         })?;
         let Some(new) = notification else { return Ok(()) };
+
         let assigned =
             self.log.versions.borrow_mut().assign(&new.key, new.value.as_deref(), &new.numbers, &new.witness);
         self.report_version(assigned)?;
         let delivered = watch.subscription.borrow_mut().deliver(new, &self.log.versions.borrow());
-        match delivered {
-            Err(violation) if self.session.is_trial => return Err(Problem::Wrong(violation.explanation)),
-            Err(violation) => _ = self.log.watches.borrow_mut().violation.get_or_insert(violation),
-            Ok(()) => {}
+        let Err(violation) = delivered else { return Ok(()) };
+        if self.session.is_trial {
+            return Err(Problem::Wrong(violation.explanation));
         }
+        self.log.watches.borrow_mut().violation.get_or_insert(violation);
         Ok(())
     }
 
-    /// Interprets a match of `each`. It is `None` if it names neither a value nor a key.
+    /// Interprets a match of `each`. The result is `None` if the match names neither a value nor a key.
     fn notification(&self, watch: &Watch<'_>, text: &str, groups: &Values) -> Result<Option<Notification>, String> {
         let result = groups.get("value").map_or(text, String::as_str);
         self.log.values.borrow().verify_values(result)?;
@@ -126,10 +129,20 @@ impl<'a> Invoker<'a> {
         if !names.is_empty() {
             return Err("expected one value (select it with a group `(?<value>..)`), but found several".to_owned());
         }
-        let of_value = || Some(self.log.versions.borrow().writes.get(value.as_ref()?)?.key.clone());
-        let key = groups.get("key").filter(|key| !key.is_empty()).cloned().or(watch.key.clone()).or_else(of_value);
-        // A value that nobody has written has no key, and must still reach the model.
-        let Some(key) = key.or(value.as_ref().map(|_| "an unknown key".to_owned())) else { return Ok(None) };
+
+        let key = if let Some(key) = groups.get("key").filter(|key| !key.is_empty()) {
+            key.clone()
+        } else if let Some(key) = &watch.key {
+            key.clone()
+        } else if let Some(value) = &value {
+            match self.log.versions.borrow().writes.get(value) {
+                Some(write) => write.key.clone(),
+                // Nobody has written this value. It must still reach the model, which reports it.
+                None => "an unknown key".to_owned(),
+            }
+        } else {
+            return Ok(None);
+        };
         let witness = Witness {
             what: format!("notification for {}", node::this().name()),
             server: watch.feed.server().name.clone(),
@@ -146,22 +159,31 @@ impl<'a> Invoker<'a> {
         key: &str,
     ) -> Result<(), Unsuccessful> {
         let failed = |problem| Unsuccessful { kind: Kind::Watch, problem, outcome: OpError::Unknown };
-        server.inspect(|server| self.session.choose(server));
+        if let Some(server) = server {
+            self.session.choose(server);
+        }
         let mut watch = self.subscribe(key, self.next_number(key)).await.map_err(failed)?;
+
         let kind = self.write_kinds()[0];
         let mut last = self.write(kind, key).await?;
         if self.operations.has(Kind::Delete) {
             self.delete(key).await?;
             last = self.write(kind, key).await?;
         }
+
         let last = last.name().expect("a value is a string");
         while !watch.subscription.borrow().has_delivered(last) {
             let timeout = params.connect().timeout;
             let received = time::timeout(timeout.duration(), self.receive(&mut watch)).await;
-            let silence = |_| watch.feed.silence(&format!("{last} was not delivered within {timeout}"));
-            received.map_err(silence).flatten().map_err(failed)?;
+            match received {
+                Ok(received) => received.map_err(failed)?,
+                Err(_) => {
+                    return Err(failed(watch.feed.silence(&format!("{last} was not delivered within {timeout}"))));
+                }
+            }
         }
-        // After the trial, the check of the run finds these.
+
+        // Outside the trial, `WatchesHold` finds these violations at the end of the run.
         let checked = watch.subscription.borrow().check(&self.log.versions.borrow());
         match checked {
             Err(violation) if self.session.is_trial => Err(failed(Problem::Wrong(violation.explanation))),
@@ -170,11 +192,12 @@ impl<'a> Invoker<'a> {
     }
 }
 
-/// Starts the watches of the running client, if the scenario has `watch`. They draw among this many keys.
+/// Starts the watches of the running client, if the scenario has `watch`. They draw among `keys` keys.
 pub(super) fn start(cx: &Client<Params>, keys: u64) {
     if !Invoker::has(&cx.params, Kind::Watch) {
         return;
     }
+    // The servers are assigned to the clients round-robin.
     for index in (cx.index..cx.params.servers().len()).step_by(cx.count) {
         let params = cx.params.clone();
         task::spawn(async move { keep_watching(&params, params.servers()[index], keys).await });
@@ -185,7 +208,7 @@ pub(super) fn start(cx: &Client<Params>, keys: u64) {
 async fn keep_watching<'a>(params: &'a Params, server: &'a Node, keys: u64) {
     let mut client = Invoker::new(params);
     // Some bugs need a subscription that lives through a fault, and others one that begins at a bad moment.
-    let is_restless = rand::chance(0.3);
+    let resubscribes = rand::chance(0.3);
     let mut resumed: Option<(String, u64)> = None;
     loop {
         let (key, from) = resumed.take().unwrap_or_else(|| {
@@ -203,12 +226,12 @@ async fn keep_watching<'a>(params: &'a Params, server: &'a Node, keys: u64) {
                     }
                 }
             };
-            let ended = match is_restless && quiet_time_left().is_none() {
-                true => {
-                    let lifetime = rand::duration(Duration::ZERO, params.connect().timeout.duration());
-                    time::timeout(lifetime, follow).await.ok()
-                }
-                false => Some(follow.await),
+            // After the heal, every subscription stays open, so that the final workload can wait for it to catch up.
+            let ended = if resubscribes && quiet_time_left().is_none() {
+                let lifetime = rand::duration(Duration::ZERO, params.connect().timeout.duration());
+                time::timeout(lifetime, follow).await.ok()
+            } else {
+                Some(follow.await)
             };
             // A real client continues where a broken connection has left off. It cannot if the server has refused.
             if let Some(Problem::NoReply(_)) = ended {

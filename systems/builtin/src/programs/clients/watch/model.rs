@@ -23,9 +23,9 @@ pub(super) struct Notification {
 
 /// The notifications of one connection.
 pub(in crate::programs::clients) struct Subscription {
-    /// As in `the watch of client-0 on server-1`.
+    /// A description such as `the watch of client-0 on server-1`.
     name: String,
-    /// The only key that it covers.
+    /// The only key that it covers, or `None` if it covers all.
     key: Option<String>,
     /// The number at which it has asked to begin.
     from: Option<u64>,
@@ -35,8 +35,14 @@ pub(in crate::programs::clients) struct Subscription {
     scale: Option<Scale>,
     allows_duplicates: bool,
     delivered: BTreeSet<Identity>,
-    /// The first and the latest notification in each scope of the order.
-    ends: BTreeMap<Option<String>, [Notification; 2]>,
+    /// The ends of what it has delivered, by the [scope](Scale::scope) within which changes are ordered.
+    ends: BTreeMap<Option<String>, Ends>,
+}
+
+struct Ends {
+    first: Notification,
+    /// The notification whose change comes last in the order.
+    latest: Notification,
 }
 
 /// What tells one change from the others.
@@ -55,7 +61,8 @@ impl Subscription {
         scale: Option<Scale>,
         allows_duplicates: bool,
     ) -> Subscription {
-        let (delivered, ends) = Default::default();
+        let delivered = BTreeSet::new();
+        let ends = BTreeMap::new();
         Subscription { name, key, from, opened_ns, scale, allows_duplicates, delivered, ends }
     }
 
@@ -69,7 +76,7 @@ impl Subscription {
 
     /// The number at which a later subscription continues this one.
     pub(super) fn next_number(&self) -> Option<u64> {
-        let latest = self.ends.values().filter_map(|[_, latest]| self.number_of(latest)).max();
+        let latest = self.ends.values().filter_map(|ends| self.number_of(&ends.latest)).max();
         latest.map(|number| number + 1).or(self.from)
     }
 
@@ -89,21 +96,27 @@ impl Subscription {
 
     /// Adds a notification. An error says why it must not have come, or not now.
     pub(super) fn deliver(&mut self, new: Notification, versions: &Versions) -> Result<(), Violation> {
-        let (number, shown, name) = (self.number_of(&new), self.show(&new), &self.name);
+        let number = self.number_of(&new);
+        let shown = self.show(&new);
+        let name = &self.name;
         let fail = |about, how: &str| {
             Err(Violation::about(about, format!("{name} delivered {shown}, {how}")).at(new.witness.at_ns))
         };
         let identity = match (&new.value, number) {
             (Some(value), _) => Identity::Value(value.clone()),
             (None, Some(number)) => Identity::Deletion { key: new.key.clone(), number },
+            // Deletions without numbers cannot be told apart, so they are not checked.
             (None, None) => return Ok(()),
         };
+
         let is_written = |value| versions.writes.get(value).is_some_and(|write| write.key == new.key);
         if !new.value.as_ref().is_none_or(is_written) {
             return fail("phantom", "which no client has written there");
-        } else if self.key.as_ref().is_some_and(|key| *key != new.key) {
+        }
+        if self.key.as_ref().is_some_and(|key| *key != new.key) {
             return fail("phantom", "although it watches another key");
         }
+
         let is_early = number.zip(self.from).is_some_and(|(number, from)| number < from);
         if is_early || self.delivered.contains(&identity) {
             let how = match self.from.filter(|_| is_early) {
@@ -112,28 +125,33 @@ impl Subscription {
             };
             return if self.allows_duplicates { Ok(()) } else { fail("duplicate", &how) };
         }
+
         let completed_ns = new.value.as_ref().and_then(|value| versions.writes[value].outcome.ok());
-        if let Some(later) = self.overtaker(&new.key, number, completed_ns, versions) {
+        if let Some(later) = self.delivered_successor(&new.key, number, completed_ns, versions) {
             return fail("order", &format!("after a later change, {}", self.show(later)));
         }
+
         self.delivered.insert(identity);
         let invoked = |it: &Notification| it.value.as_ref().map(|value| versions.writes[value].invoked_ns);
-        let [_, latest] = self.ends.entry(self.scope(&new.key)).or_insert_with(|| [new.clone(), new.clone()]);
-        if self.scale.is_some() || invoked(&new) > invoked(latest) {
-            *latest = new;
+        let scope = self.scope(&new.key);
+        let ends = self.ends.entry(scope).or_insert_with(|| Ends { first: new.clone(), latest: new.clone() });
+        // Without numbers, concurrent writes may come in any order, and the one that was invoked last is kept.
+        if self.scale.is_some() || invoked(&new) > invoked(&ends.latest) {
+            ends.latest = new;
         }
         Ok(())
     }
 
-    /// A notification that must come after the change with this number, or else with this time of completion.
-    fn overtaker(
+    /// Returns a delivered notification that belongs after a given change, if there is one. The position of that change
+    /// is its `number` if both have one, and otherwise the time at which its write has completed.
+    fn delivered_successor(
         &self,
         key: &str,
         number: Option<u64>,
         completed_ns: Option<u64>,
         versions: &Versions,
     ) -> Option<&Notification> {
-        let [_, latest] = self.ends.get(&self.scope(key))?;
+        let latest = &self.ends.get(&self.scope(key))?.latest;
         let is_later = match (number, self.number_of(latest)) {
             (Some(number), Some(latest)) => latest > number,
             _ => versions.writes[latest.value.as_ref()?].invoked_ns > completed_ns?,
@@ -143,15 +161,20 @@ impl Subscription {
 
     /// Whether it must deliver a change that has taken effect.
     fn owes(&self, key: &str, number: Option<u64>, invoked_ns: Option<u64>) -> bool {
-        let first = self.ends.get(&self.scope(key)).and_then(|[first, _]| self.number_of(first));
+        let first = self.ends.get(&self.scope(key)).and_then(|ends| self.number_of(&ends.first));
         let is_in_range = match (number, self.from) {
             (Some(number), Some(from)) => number >= from,
-            _ => invoked_ns > Some(self.opened_ns) || number.zip(first).is_some_and(|(number, first)| number > first),
+            _ => {
+                let began_after_opening = invoked_ns.is_some_and(|invoked_ns| invoked_ns > self.opened_ns);
+                let follows_first = number.zip(first).is_some_and(|(number, first)| number > first);
+                began_after_opening || follows_first
+            }
         };
         is_in_range && self.key.as_ref().is_none_or(|watched| watched == key)
     }
 
-    /// The changes that it owes and has not delivered, each with the notification that has overtaken it, if any.
+    /// Describes the changes that it must deliver and has not delivered. Each comes with the notification of a later
+    /// change, if it has delivered one.
     pub(super) fn missing<'a>(
         &'a self,
         versions: &'a Versions,
@@ -171,7 +194,7 @@ impl Subscription {
             is_missing.then_some((key, None, Some(*number), None))
         });
         writes.chain(deletions).map(|(key, value, number, completed_ns)| {
-            (self.show_change(key, value, number), self.overtaker(key, number, completed_ns, versions))
+            (self.show_change(key, value, number), self.delivered_successor(key, number, completed_ns, versions))
         })
     }
 
@@ -182,7 +205,7 @@ impl Subscription {
         if let Some((value, _)) = failed.find(|(value, _)| self.has_delivered(value)) {
             return Err(Violation::about("phantom", format!("{name} delivered {value}, whose write has failed")));
         }
-        match self.missing(versions).find_map(|(change, overtaker)| Some((change, overtaker?))) {
+        match self.missing(versions).find_map(|(change, successor)| Some((change, successor?))) {
             Some((change, later)) => {
                 let text = format!("{name} skipped {change}, but delivered a later change, {}", self.show(later));
                 Err(Violation::about("gap", text).at(later.witness.at_ns))
@@ -191,9 +214,9 @@ impl Subscription {
         }
     }
 
-    /// The violation of a subscription that is still open at the end, if it owes a change.
+    /// Checks that a subscription that is still open at the end of the run has delivered the last changes too.
     pub(super) fn check_caught_up(&self, versions: &Versions) -> Result<(), Violation> {
-        let Some((change, _)) = self.missing(versions).find(|(_, overtaker)| overtaker.is_none()) else {
+        let Some((change, _)) = self.missing(versions).find(|(_, successor)| successor.is_none()) else {
             return Ok(());
         };
         Err(Violation::about("stalled", format!("{} is still open, but has not delivered {change}", self.name)))

@@ -29,7 +29,7 @@ pub(crate) struct Message {
 
 /// Why an exchange has no response.
 pub(crate) enum NoResponse {
-    /// The connection has ended in this way before any byte arrived.
+    /// The connection has ended before any byte arrived. The text says how.
     Closed(String),
     /// The connection has ended within the response, or what has arrived is not HTTP.
     Invalid(&'static str),
@@ -40,10 +40,13 @@ impl Message {
     pub(crate) fn new(text: &str, body: Option<String>) -> Result<Message, String> {
         let mut lines = text.lines().filter(|line| !line.is_empty());
         let first = lines.next().unwrap_or_default();
-        let parts = first.split_once(' ').filter(|(_, target)| !target.contains(' '));
-        let Some((method, target)) = parts.and_then(|(method, target)| Some((method, Target::parse(target)?))) else {
-            return Err(format!("expected a method and a path or an `http://` URL, such as `GET /x`, found `{first}`"));
-        };
+        let malformed =
+            || format!("expected a method and a path or an `http://` URL, such as `GET /x`, found `{first}`");
+        let (method, target) = first.split_once(' ').ok_or_else(malformed)?;
+        if target.contains(' ') {
+            return Err(malformed());
+        }
+        let target = Target::parse(target).ok_or_else(malformed)?;
         Ok(Message { method: method.to_owned(), target, headers: lines.map(str::to_owned).collect(), body })
     }
 
@@ -60,19 +63,24 @@ impl Message {
     /// The whole request, for `host`, which is a name and a port.
     pub(crate) fn encode(&self, host: &str) -> String {
         let body = self.body.as_deref().unwrap_or_default();
-        let kind = if body.starts_with(['{', '[']) { "application/json" } else { "application/x-www-form-urlencoded" };
-        let has_length = self.body.is_some() || !self.is_retrieval();
-        let defaults = [
-            Some(("host:", host.to_owned())),
+        let mut defaults = vec![
+            ("host:", host.to_owned()),
             // Without this field, a server may choose any content coding (RFC 9110, section 12.5.3).
-            Some(("accept-encoding:", "identity".to_owned())),
-            has_length.then(|| ("content-length:", body.len().to_string())),
-            self.body.is_some().then(|| ("content-type:", kind.to_owned())),
+            ("accept-encoding:", "identity".to_owned()),
         ];
-        let is_given = |name| self.headers.iter().any(|header| begins_with(header, name));
-        let defaults = defaults.into_iter().flatten().filter(|(name, _)| !is_given(name));
-        let headers = defaults.map(|(name, value)| format!("{name} {value}")).chain(self.headers.iter().cloned());
-        let headers: String = headers.map(|header| header + "\r\n").collect();
+        if self.body.is_some() || !self.is_retrieval() {
+            defaults.push(("content-length:", body.len().to_string()));
+        }
+        if self.body.is_some() {
+            let is_json = body.starts_with(['{', '[']);
+            let media_type = if is_json { "application/json" } else { "application/x-www-form-urlencoded" };
+            defaults.push(("content-type:", media_type.to_owned()));
+        }
+
+        // A header in the template replaces the default of the same name.
+        defaults.retain(|(name, _)| !self.headers.iter().any(|header| begins_with(header, name)));
+        let defaults = defaults.into_iter().map(|(name, value)| format!("{name} {value}"));
+        let headers: String = defaults.chain(self.headers.iter().cloned()).map(|header| header + "\r\n").collect();
         format!("{} {} HTTP/1.1\r\n{headers}\r\n{body}", self.method, self.target.path)
     }
 
@@ -92,13 +100,15 @@ impl Message {
             let read = stream.read_buf(received).await;
             // Only an orderly close ends a body that has no length. A reset does not (RFC 9112, section 8).
             let context = Context { is_head: self.method == "HEAD", is_closed: matches!(read, Ok(0)) };
-            match (Response::parse(received, context), read) {
-                (Ok(Some(response)), _) => return Ok(response),
-                (Err(Malformed(why)), _) => return Err(NoResponse::Invalid(why)),
-                (Ok(None), Ok(1..)) => {}
-                (Ok(None), _) if !received.is_empty() => return Err(NoResponse::Invalid("the response is incomplete")),
-                (Ok(None), Ok(0)) => return Err(NoResponse::Closed("the server closed the connection".to_owned())),
-                (Ok(None), Err(error)) => return Err(NoResponse::Closed(error.to_string())),
+            let parsed = Response::parse(received, context).map_err(|Malformed(why)| NoResponse::Invalid(why))?;
+            if let Some(response) = parsed {
+                return Ok(response);
+            }
+            match read {
+                Ok(1..) => {}
+                _ if !received.is_empty() => return Err(NoResponse::Invalid("the response is incomplete")),
+                Ok(0) => return Err(NoResponse::Closed("the server closed the connection".to_owned())),
+                Err(error) => return Err(NoResponse::Closed(error.to_string())),
             }
         }
     }
@@ -125,7 +135,7 @@ impl Message {
     }
 }
 
-/// The names of fields ignore case.
+/// Whether a header line begins with `prefix`. The names of fields are case-insensitive.
 fn begins_with(header: &str, prefix: &str) -> bool {
     header.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix))
 }

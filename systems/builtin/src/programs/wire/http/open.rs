@@ -1,4 +1,5 @@
-//! A response that is decoded while it arrives, because it may never end. The sections are those of RFC 9112.
+//! Decodes an HTTP response while it arrives. The response to a `watch` may never end, so the client cannot wait until
+//! it is complete. The sections in the comments are those of RFC 9112.
 
 use httparse::Status;
 
@@ -29,6 +30,7 @@ impl OpenResponse {
         Ok(text)
     }
 
+    /// Removes the head or the next part of the body from `pending`. Returns `None` if more bytes must arrive first.
     fn next_part(&mut self) -> Result<Option<String>, Malformed> {
         const INVALID: Malformed = Malformed("the response has an invalid chunk");
         let (body, consumed) = match self.framing {

@@ -1,4 +1,4 @@
-//! The parser of responses. The sections in its comments are those of RFC 9112.
+//! The parser of complete HTTP responses. The sections in the comments are those of RFC 9112.
 
 use std::io::Read;
 
@@ -8,7 +8,7 @@ use httparse::Status;
 /// A complete response.
 pub(crate) struct Response {
     pub status: u16,
-    /// As in `200 OK`.
+    /// The status code and the reason phrase, as in `200 OK`.
     status_line: String,
     headers: Vec<(String, String)>,
     /// The content, without any transfer coding or content coding.
@@ -19,7 +19,7 @@ pub(crate) struct Response {
     pub keeps_alive: bool,
 }
 
-/// What the bytes of a response do not tell.
+/// What the parser must know besides the bytes of a response, in order to find its end.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Context {
     /// Whether the method of the request was `HEAD`.
@@ -122,7 +122,8 @@ impl Response {
                 _ if body.is_empty() => break,
                 "gzip" | "x-gzip" => MultiGzDecoder::new(&body[..]).read_to_end(&mut decoded),
                 "deflate" => ZlibDecoder::new(&body[..]).read_to_end(&mut decoded),
-                // Besides `chunked` and `identity`, a store may repeat any coding that its client has claimed.
+                // `chunked` and `identity` need no decoding. An unknown coding is left in place, because a store may
+                // only be repeating the `Content-Encoding` with which the value was written.
                 _ => continue,
             };
             read.map_err(|_| Malformed("the body of the response cannot be decompressed"))?;
