@@ -16,6 +16,11 @@ use super::wire::excerpt;
 /// The time after the heal from which reads are final, as in Maelstrom.
 pub(super) const CONVERGENCE: Duration = Duration::from_secs(10);
 
+/// The time by which the nodes must have converged. It never comes in a run without a heal.
+pub(super) fn converged_ns(run: &Finished) -> u64 {
+    run.healed_ns.map_or(u64::MAX, |healed| healed + CONVERGENCE.as_nanos() as u64)
+}
+
 /// The operations with a result, each with the time of its completion.
 fn completed<O, R>(all: Vec<Operation<O, R>>) -> impl Iterator<Item = (O, u64, R)> {
     all.into_iter()
@@ -47,9 +52,9 @@ impl Check for UniqueIds {
         let mut returned = BTreeMap::new();
         for (_, at, id) in completed(run.history.of::<Generate>()) {
             if let Some(other) = returned.insert(id.clone(), at) {
-                let (first, second) = (Stamp(at.min(other)), at.max(other));
+                let (first, second) = (at.min(other), at.max(other));
                 let id = excerpt(format_args!("{id:?}"));
-                let text = format!("the id {id} was returned at {first}, and again at {}", Stamp(second));
+                let text = format!("the id {id} was returned at {}, and again at {}", Stamp(first), Stamp(second));
                 return Ok(Verdict::Fail(Violation::new(text).at(second)));
             }
         }
@@ -64,9 +69,11 @@ impl Check for Converged {
     const NAME: &'static str = "eventual";
 
     fn check(run: &Finished) -> Result<Verdict, String> {
-        let (set, counter) = (run.history.of::<SetOp>(), run.history.of::<CounterOp>());
-        let from = run.healed_ns.map_or(u64::MAX, |healed| healed + CONVERGENCE.as_nanos() as u64);
+        let set = run.history.of::<SetOp>();
+        let counter = run.history.of::<CounterOp>();
+        let from = converged_ns(run);
         let reads = run.history.entries().iter().filter(|entry| entry.kind == "read" && entry.invoked >= from);
+        // The checkers identify the final reads by the times of their completion.
         let finals: Vec<u64> =
             reads.filter_map(|read| read.ended).filter(|(_, how)| *how == Ended::Ok).map(|(at, _)| at).collect();
         Ok(match (eventual::set(&set, &finals), eventual::counter(&counter, &finals, run.budget)) {
@@ -83,8 +90,9 @@ impl Check for Converged {
     }
 }
 
-/// A note on the broadcasts.
+/// What the clients report about the spread of their broadcasts, for [`Stable`].
 pub(super) enum Spread {
+    /// A client has begun to broadcast this value.
     Began(i64),
     /// A read has taken this long, and has found these values.
     Read(Duration, BTreeSet<i64>),
@@ -92,30 +100,40 @@ pub(super) enum Spread {
     Ended,
 }
 
-/// Jepsen's *stable latency*: the time from a broadcast to the beginning of the last read that lacks it. The state is
-/// that time for each value, and whether the latest read has the value.
+/// Jepsen's *stable latency*: the time from a broadcast to the beginning of the last read that lacks its value.
 #[derive(Default)]
-pub(super) struct Stable(BTreeMap<i64, (u64, bool)>);
+pub(super) struct Stable(BTreeMap<i64, Visibility>);
+
+/// What the reads have shown of one value.
+struct Visibility {
+    /// When the last read that lacked the value began, or else when its broadcast began.
+    last_absent_ns: u64,
+    is_in_latest_read: bool,
+}
 
 impl Consistency for Stable {
     fn subscribe(on: &mut Watch<Self>) {
-        on.note(|Stable(missed), spans, moment, spread: &Spread| match spread {
+        on.note(|Stable(values), spans, moment, spread: &Spread| match spread {
             Spread::Began(value) => {
                 spans.begin(moment, *value as u64);
-                missed.insert(*value, (moment.at_ns, false));
+                values.insert(*value, Visibility { last_absent_ns: moment.at_ns, is_in_latest_read: false });
             }
             Spread::Read(took, found) => {
-                let (began, mut found) = (moment.at_ns.saturating_sub(took.as_nanos() as u64), found.iter().peekable());
-                for (value, (at, is_seen)) in missed {
+                let began = moment.at_ns.saturating_sub(took.as_nanos() as u64);
+                // Both collections are sorted, so one pass over each suffices.
+                let mut found = found.iter().peekable();
+                for (value, visibility) in values {
                     while found.next_if(|other| *other < value).is_some() {}
-                    *is_seen = found.peek() == Some(&value);
-                    *at = if *is_seen { *at } else { began.max(*at) };
+                    visibility.is_in_latest_read = found.peek() == Some(&value);
+                    if !visibility.is_in_latest_read {
+                        visibility.last_absent_ns = visibility.last_absent_ns.max(began);
+                    }
                 }
             }
             Spread::Ended => {
-                for (value, (at_ns, _)) in missed.iter().filter(|(_, (_, is_seen))| *is_seen) {
+                for (value, visibility) in values.iter().filter(|(_, visibility)| visibility.is_in_latest_read) {
                     let mut stable = *moment;
-                    stable.at_ns = *at_ns;
+                    stable.at_ns = visibility.last_absent_ns;
                     spans.end(&stable, *value as u64);
                 }
             }

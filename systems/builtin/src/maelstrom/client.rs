@@ -1,4 +1,4 @@
-//! A client: one request at a time, and its outcome in the history.
+//! A client's connection to the nodes. It sends one request at a time, and records its outcome in the history.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -15,11 +15,11 @@ use crate::violations::report_violation;
 /// The codes of errors after which an operation has certainly not happened. All others are indefinite.
 const DEFINITE: [i64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
 
-/// Between two attempts of the final phase.
+/// The pause between two attempts in the final phase.
 pub(super) const RETRY: Duration = Duration::from_millis(100);
 
 seedbed::node_local! {
-    /// The last `msg_id`. A late reply to an earlier incarnation must not fit.
+    /// The last `msg_id`. Each incarnation has a range of its own, so that a late reply to an earlier one cannot match.
     static MSG_ID: Cell<u64> = Cell::new(u64::from(node::incarnation() - 1) * 10_000_000);
 }
 
@@ -28,7 +28,7 @@ pub(super) struct Connection {
     /// The index of the node that is asked.
     pub node: usize,
     /// A description of the last request that did not succeed.
-    pub trouble: String,
+    pub last_error: String,
     id: String,
     wire: Wire,
 }
@@ -37,29 +37,41 @@ impl Connection {
     pub(super) fn open(params: Rc<Params>) -> Connection {
         let wire = Wire::open();
         let index = wire.clients.iter().take_while(|client| **client != node::this()).count();
-        Connection { node: index % params.nodes, params, trouble: String::new(), id: format!("c{}", index + 1), wire }
+        Connection {
+            node: index % params.nodes,
+            params,
+            last_error: String::new(),
+            id: format!("c{}", index + 1),
+            wire,
+        }
     }
 
-    /// Makes a request, and records it. `None` unless it succeeds.
+    /// Performs an operation, and records it. Returns its result, or `None` unless it succeeds.
     pub(super) async fn perform<R: Request>(&mut self, op: R) -> Option<R::Ret> {
         let workload = self.params.workload;
-        let (call, mut request) = (history::invoke(op.clone()), op.body(workload));
+        let call = history::invoke(op.clone());
+        let mut request = op.body(workload);
         let reply = self.exchange(&mut request).await;
-        let outcome = reply.as_ref().map_or(Ok(Err(OpError::Unknown)), |reply| outcome(&op, workload, &request, reply));
-        let (node, found) = (self.node, || reply.as_ref().map_or("no reply in time".to_owned(), excerpt));
-        let outcome = outcome.unwrap_or_else(|expected| {
-            report_violation(
-                "bad-reply",
-                format!("expected {expected} in the reply of n{node} to {request}, found {}", found()),
-            );
-            Err(OpError::Unknown)
-        });
+
+        let node = self.node;
+        let found = || reply.as_ref().map_or("no reply in time".to_owned(), excerpt);
+        let outcome = match reply.as_ref().map(|reply| outcome(&op, workload, &request, reply)) {
+            Some(Ok(outcome)) => outcome,
+            Some(Err(expected)) => {
+                let text = format!("expected {expected} in the reply of n{node} to {request}, found {}", found());
+                report_violation("bad-reply", text);
+                Err(OpError::Unknown)
+            }
+            None => Err(OpError::Unknown),
+        };
         if outcome.is_err() {
-            self.trouble = format!("n{node} answered {request} with {}", found());
+            self.last_error = format!("n{node} answered {request} with {}", found());
         }
         call.end_with(outcome.clone());
-        self.params.shared.borrow_mut().has_changed |=
-            reply.is_some_and(|reply| is_ok(&request, &reply)) && !op.is_read();
+
+        if reply.is_some_and(|reply| is_ok(&request, &reply)) && !op.is_read() {
+            self.params.shared.borrow_mut().has_changed = true;
+        }
         outcome.ok()
     }
 
@@ -69,9 +81,14 @@ impl Connection {
         time::sleep(RETRY).await;
     }
 
-    /// Returns the body of the reply, which may come from any node.
+    /// Gives a request its `msg_id`, and sends it. Returns the body of the reply, which may come from any node, or
+    /// `None` after a timeout.
     async fn exchange(&self, request: &mut Json) -> Option<Json> {
-        let (msg_id, dest) = (MSG_ID.with(|last| last.replace(last.get() + 1) + 1), format!("n{}", self.node));
+        let msg_id = MSG_ID.with(|last| {
+            last.set(last.get() + 1);
+            last.get()
+        });
+        let dest = format!("n{}", self.node);
         request["msg_id"] = msg_id.into();
         self.wire.send(wire::message(msg_id, &self.id, &dest, request), self.wire.address(&dest)?);
         let reply = async {
@@ -88,6 +105,7 @@ impl Connection {
     }
 }
 
+/// Whether a reply has the type of its request with `_ok` appended.
 fn is_ok(request: &Json, reply: &Json) -> bool {
     reply["type"].as_str().and_then(|kind| kind.strip_suffix("_ok")) == request["type"].as_str()
 }

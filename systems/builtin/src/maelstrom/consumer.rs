@@ -1,4 +1,4 @@
-//! What the clients of the workload `kafka` ask for.
+//! The clients of the workload `kafka`, which send messages, poll them, and commit their offsets.
 
 use seedbed::{rand, time};
 
@@ -27,13 +27,14 @@ impl Consumer {
         }
     }
 
-    /// Chooses among the keys in use. It begins a key that it has not polled last at the committed offset.
+    /// Chooses a random, non-empty subset of the keys in use. A key that it was not already polling begins at its
+    /// committed offset.
     async fn assign(&mut self, connection: &mut Connection) -> bool {
         let params = connection.params.clone();
         let certain = rand::below(params.key_count());
-        let places = (0..params.key_count()).filter(|place| *place == certain || rand::chance(0.5));
-        let writes = |place| params.shared.borrow().writes.get(&place).copied().unwrap_or(0);
-        let keys: Vec<_> = places.map(|place| key_at(&params, place, writes(place)).to_string()).collect();
+        let slots = (0..params.key_count()).filter(|slot| *slot == certain || rand::chance(0.5));
+        let writes = |slot| params.shared.borrow().writes.get(&slot).copied().unwrap_or(0);
+        let keys: Vec<_> = slots.map(|slot| key_at(&params, slot, writes(slot)).to_string()).collect();
         let Some(LogRet::Offsets(committed)) = connection.perform(LogOp::Committed { keys: keys.clone() }).await else {
             return false;
         };
@@ -42,15 +43,16 @@ impl Consumer {
         true
     }
 
-    /// Polls its keys, and moves on. Returns the highest offset of each key that has had messages.
+    /// Polls its keys, and advances their offsets. Returns the highest offset of each key that has had messages.
     async fn poll(&mut self, connection: &mut Connection) -> Option<Offsets> {
         let LogRet::Messages(batches) = connection.perform(LogOp::Poll { offsets: self.0.clone() }).await? else {
             unreachable!("a poll returns messages")
         };
         let mut highest = Offsets::new();
         for (key, next) in &mut self.0 {
-            if let Some(last) =
-                batches.get(key).into_iter().flatten().map(|(offset, _)| *offset).max().filter(|last| last >= next)
+            let offsets = batches.get(key).into_iter().flatten().map(|(offset, _)| *offset);
+            if let Some(last) = offsets.max()
+                && last >= *next
             {
                 *next = last.saturating_add(1);
                 highest.insert(key.clone(), last);
@@ -60,15 +62,20 @@ impl Consumer {
     }
 }
 
+/// Sends a new message to a random key. Returns whether that has succeeded.
 async fn send(connection: &mut Connection) -> bool {
     let params = connection.params.clone();
-    let place = rand::below(params.key_count());
-    let writes = *params.shared.borrow_mut().writes.entry(place).and_modify(|writes| *writes += 1).or_insert(1);
-    let key = key_at(&params, place, writes - 1).to_string();
-    let Some(LogRet::Offset(offset)) = connection.perform(LogOp::Send { key: key.clone(), msg: fresh(&params) }).await
-    else {
-        return false;
+    let slot = rand::below(params.key_count());
+    let key = {
+        let mut shared = params.shared.borrow_mut();
+        let writes = shared.writes.entry(slot).or_default();
+        let key = key_at(&params, slot, *writes);
+        *writes += 1;
+        key.to_string()
     };
+    let op = LogOp::Send { key: key.clone(), msg: fresh(&params) };
+    let Some(LogRet::Offset(offset)) = connection.perform(op).await else { return false };
+
     let mut shared = params.shared.borrow_mut();
     let end = shared.ends.entry(key).or_insert(offset);
     *end = offset.max(*end);
@@ -77,14 +84,17 @@ async fn send(connection: &mut Connection) -> bool {
 
 /// Polls each log from its beginning to its last acknowledged message, or until the nodes must have converged.
 pub(super) async fn read_all(connection: &mut Connection) {
-    let (ends, deadline) = (connection.params.shared.borrow().ends.clone(), time::now() + CONVERGENCE);
+    let ends = connection.params.shared.borrow().ends.clone();
+    let deadline = time::now() + CONVERGENCE;
     let mut consumer = Consumer(ends.keys().map(|key| (key.clone(), 0)).collect());
     loop {
         let is_late = time::now() >= deadline;
         let polled = consumer.poll(connection).await;
         consumer.0.retain(|key, next| *next <= ends[key]);
+        if consumer.0.is_empty() {
+            return;
+        }
         match polled {
-            _ if consumer.0.is_empty() => return,
             Some(polled) if !polled.is_empty() => {}
             Some(_) if is_late => return,
             _ => connection.turn_to_the_next_node().await,

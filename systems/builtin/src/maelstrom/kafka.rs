@@ -9,7 +9,7 @@ use seedbed::history::{Op, OpClass};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
-use super::checks::CONVERGENCE;
+use super::checks::converged_ns;
 use super::params::Workload;
 use super::requests::Request;
 
@@ -94,16 +94,16 @@ impl Request for LogOp {
     }
 }
 
-/// Each log has one order, which polls show without gaps, and in the end with each acknowledged message. The anomalies
-/// have the names of Jepsen's `jepsen.tests.kafka`.
+/// Checks that each log has one order, that polls show it without gaps, and that each acknowledged message is polled in
+/// the end. The anomalies have the names of Jepsen's `jepsen.tests.kafka`.
 pub(super) struct Logs;
 
 impl Check for Logs {
     const NAME: &'static str = "kafka";
 
     fn check(run: &Finished) -> Result<Verdict, String> {
-        let converged = run.healed_ns.map_or(u64::MAX, |healed| healed + CONVERGENCE.as_nanos() as u64);
-        Ok(judge(&run.history.of::<LogOp>(), converged, run.healed_ns.is_some()).unwrap_or_else(Verdict::Fail))
+        let has_healed = run.healed_ns.is_some();
+        Ok(judge(&run.history.of::<LogOp>(), converged_ns(run), has_healed).unwrap_or_else(Verdict::Fail))
     }
 }
 
@@ -127,7 +127,7 @@ struct Sent<'a> {
     at: u64,
 }
 
-/// The message at each offset of each key, and when that has first shown.
+/// The message at each offset of each key, and the time of the first reply that was found to show it.
 type Contents<'a> = BTreeMap<(&'a str, i64), (u64, u64)>;
 
 fn sends(history: &History) -> impl Iterator<Item = Sent<'_>> {
@@ -161,20 +161,29 @@ fn anomaly(name: &'static str, key: &str, at: u64, text: String) -> Violation {
     Violation::about(name, format!("key {key}: {text}")).at(at)
 }
 
-fn judge(history: &History, converged: u64, has_ended: bool) -> Result<Verdict, Violation> {
+fn judge(history: &History, converged: u64, has_healed: bool) -> Result<Verdict, Violation> {
     let contents = contents(history)?;
-    let mut last = BTreeMap::new();
+
+    // The offsets that one client receives for one key must increase.
+    let mut last_offsets = BTreeMap::new();
     for Sent { key, offset, process, at, .. } in sends(history) {
-        if let Some(earlier) = last.insert((process, key), offset).filter(|earlier| *earlier > offset) {
+        let earlier = last_offsets.insert((process, key), offset);
+        if let Some(earlier) = earlier
+            && earlier > offset
+        {
             let text = format!("a client received offset {offset} at {}, after offset {earlier}", Stamp(at));
             return Err(anomaly("nonmonotonic-send", key, at, text));
         }
     }
-    batches(history).try_for_each(|batch| check_order(&batch, &contents))?;
-    if has_ended { check_all_seen(history, converged) } else { Ok(Verdict::Pass) }
+
+    for batch in batches(history) {
+        check_order(&batch, &contents)?;
+    }
+    if has_healed { check_all_seen(history, converged) } else { Ok(Verdict::Pass) }
 }
 
-/// Each offset has one message, and each message has one offset and was sent to its key.
+/// Reconstructs the logs from all replies. Checks that each offset has one message, and that each message has one
+/// offset and was sent to its key.
 fn contents(history: &History) -> Result<Contents<'_>, Violation> {
     let attempts = history.iter().filter(|one| !matches!(one.outcome, Outcome::Failed { .. }));
     let keys: BTreeMap<_, _> = attempts
@@ -182,10 +191,13 @@ fn contents(history: &History) -> Result<Contents<'_>, Violation> {
         .collect();
     let polled =
         batches(history).flat_map(|it| it.messages.iter().map(move |&(offset, msg)| (it.key, offset, msg, it.at)));
-    let (mut contents, mut offsets) = (Contents::new(), BTreeMap::new());
+
+    let mut contents = Contents::new();
+    let mut offsets = BTreeMap::new();
     for (key, offset, msg, at) in sends(history).map(|it| (it.key, it.offset, it.msg, it.at)).chain(polled) {
         let (other, since) = *contents.entry((key, offset)).or_insert((msg, at));
-        let (first, shown) = (*offsets.entry(msg).or_insert(offset), Stamp(at));
+        let first = *offsets.entry(msg).or_insert(offset);
+        let shown = Stamp(at);
         if keys.get(&msg) != Some(&key) {
             let text = format!("the poll at {shown} returned the message {msg}, which was not sent to this key");
             return Err(anomaly("made-up", key, at, text));
@@ -193,18 +205,14 @@ fn contents(history: &History) -> Result<Contents<'_>, Violation> {
             let text = format!("the offset {offset} has the message {other} at {}, and {msg} at {shown}", Stamp(since));
             return Err(anomaly("inconsistent-offsets", key, at.max(since), text));
         } else if first != offset {
-            return Err(anomaly(
-                "duplicate",
-                key,
-                at,
-                format!("the message {msg} has the offsets {first} and {offset}"),
-            ));
+            let text = format!("the message {msg} has the offsets {first} and {offset}");
+            return Err(anomaly("duplicate", key, at, text));
         }
     }
     Ok(contents)
 }
 
-/// A poll returns the messages from its offset on, in their order and without a gap.
+/// Checks that a poll has returned the messages from its offset on, in their order and without a gap.
 fn check_order(&Batch { key, from, messages, at, .. }: &Batch<'_>, contents: &Contents<'_>) -> Result<(), Violation> {
     let mut expected = contents.range((key, from)..=(key, i64::MAX));
     let poll = || format!("the poll at {} from offset {from}", Stamp(at));
@@ -216,19 +224,15 @@ fn check_order(&Batch { key, from, messages, at, .. }: &Batch<'_>, contents: &Co
                 return Err(anomaly("poll-skip", key, at, text));
             }
             _ => {
-                return Err(anomaly(
-                    "nonmonotonic-poll",
-                    key,
-                    at,
-                    format!("{} returned {offset} out of order", poll()),
-                ));
+                let text = format!("{} returned {offset} out of order", poll());
+                return Err(anomaly("nonmonotonic-poll", key, at, text));
             }
         }
     }
     Ok(())
 }
 
-/// Each acknowledged message has been polled by the time at which the nodes must have converged.
+/// Checks that each acknowledged message has been polled by the time at which the nodes must have converged.
 fn check_all_seen(history: &History, converged: u64) -> Result<Verdict, Violation> {
     let seen: BTreeSet<_> = batches(history).flat_map(|it| it.messages).map(|(_, msg)| *msg).collect();
     let Some(Sent { key, offset, msg, at, .. }) = sends(history).find(|sent| !seen.contains(&sent.msg)) else {

@@ -5,10 +5,10 @@
 //! |---|---|
 //! | `params`, `topology` | the keys of `[system]`, and what the nodes of a run share |
 //! | `wire` | ids, messages as datagrams, and violations of the protocol |
-//! | `node` | a program between its pipes and the network |
+//! | `node` | the relay between a program's pipes and the network |
 //! | `services` | the key/value stores and the timestamp oracle |
 //! | `requests` | the operations of histories as requests and replies |
-//! | `client`, `workloads` | one request, and which requests are made |
+//! | `client`, `workloads` | the exchange of one request; the choice of the requests |
 //! | `kafka`, `consumer` | the operations and the check of that workload, and its clients |
 //! | `checks` | the verdicts that `seedbed::check` does not have, and the latency of broadcasts |
 
@@ -84,7 +84,8 @@ impl System for Maelstrom {
         for path in self.mounts.iter().filter_map(Value::as_array).flatten().filter_map(Value::as_str) {
             m.mount(path);
         }
-        if let Some(Workload::Broadcast | Workload::GSet) = self.workload.clone().and_then(|it| it.try_into().ok()) {
+        let workload = self.workload.clone().and_then(|value| value.try_into().ok());
+        if matches!(workload, Some(Workload::Broadcast | Workload::GSet)) {
             m.consistency::<checks::Stable>();
         }
     }

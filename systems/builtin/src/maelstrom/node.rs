@@ -1,4 +1,5 @@
-//! A node: its program's standard output goes to the network, and the network to its standard input.
+//! Runs the program of a node. Its standard output goes to the network, and the network to its standard input. Each
+//! incarnation is first sent `init`, and for the workload `broadcast` also `topology`.
 
 use std::borrow::Cow;
 use std::rc::Rc;
@@ -21,7 +22,7 @@ seedbed::event! {
     }
 }
 
-/// What the network needs of a line. All else is only checked to be JSON.
+/// The fields of a message that are needed to route it. The rest only has to be valid JSON.
 #[derive(Deserialize)]
 struct Envelope<'a> {
     #[serde(borrow)]
@@ -31,6 +32,7 @@ struct Envelope<'a> {
     body: Head,
 }
 
+/// The fields of a body that any message can have.
 #[derive(Deserialize)]
 #[serde(expecting = "an object")]
 struct Head {
@@ -43,20 +45,25 @@ struct Head {
 struct Node {
     params: Rc<Params>,
     wire: Wire,
-    /// The type and the `msg_id` of the request of the initialization that the program has yet to answer.
+    /// The type and the `msg_id` of the initialization request that the program has yet to answer.
     unanswered: Option<(&'static str, u64)>,
     /// The messages that wait for the end of the initialization.
     held: Vec<Datagram>,
 }
 
-/// The code of a node. Each incarnation is initialized.
+/// The code that a node runs at each boot.
 pub(super) async fn serve(params: Rc<Params>) {
-    let program = Program::new(params.executable().expect("the scenario was checked").name()).args(&params.args);
-    let program = params.mounts.iter().fold(program, |program, path| program.mount(path, path));
-    let program = params.env.iter().fold(program, |program, (name, value)| program.env(name, value));
+    let mut program = Program::new(params.executable().expect("the scenario was checked").name()).args(&params.args);
+    for path in &params.mounts {
+        program = program.mount(path, path);
+    }
+    for (name, value) in &params.env {
+        program = program.env(name, value);
+    }
+
     let mut this = Node { params, wire: Wire::open(), unanswered: None, held: Vec::new() };
     let talk = async |child: &mut Child| {
-        this.ask(child, Some("init"));
+        this.begin_step(child, "init");
         loop {
             select! {
                 line = child.next_line() => match line {
@@ -71,14 +78,14 @@ pub(super) async fn serve(params: Rc<Params>) {
 }
 
 impl Node {
-    /// Begins a step of the initialization, or ends the last one.
-    fn ask(&mut self, child: &mut Child, step: Option<&'static str>) {
-        self.params.shared.borrow_mut().unanswered.insert(node::this(), step);
-        self.unanswered = step.map(|step| (step, self.unanswered.map_or(1, |(_, msg_id)| msg_id + 1)));
-        let Some((step, msg_id)) = self.unanswered else {
-            return std::mem::take(&mut self.held).into_iter().for_each(|datagram| self.deliver(child, datagram));
-        };
-        let (id, count) = (|index: usize| format!("n{index}"), self.wire.nodes.len());
+    /// Sends the program the initialization request of the type `step`.
+    fn begin_step(&mut self, child: &mut Child, step: &'static str) {
+        let msg_id = self.unanswered.map_or(1, |(_, previous)| previous + 1);
+        self.unanswered = Some((step, msg_id));
+        self.params.shared.borrow_mut().unanswered.insert(node::this(), Some(step));
+
+        let id = |index: usize| format!("n{index}");
+        let count = self.wire.nodes.len();
         let own = id(self.wire.nodes.iter().take_while(|node| **node != node::this()).count());
         let body = if step == "init" {
             json!({ "type": step, "msg_id": msg_id, "node_id": own, "node_ids": (0..count).map(id).collect::<Json>() })
@@ -90,8 +97,20 @@ impl Node {
         child.write_line(&wire::message(msg_id, INITIALIZER, &own, &body));
     }
 
-    /// Under Maelstrom no client speaks before `init_ok`, and nobody broadcasts before `topology_ok`. A restart must
-    /// not break that. But a node may need its peers and the services to initialize itself.
+    /// Ends the initialization, and delivers the messages that have waited for that.
+    fn finish_initialization(&mut self, child: &mut Child) {
+        self.unanswered = None;
+        self.params.shared.borrow_mut().unanswered.insert(node::this(), None);
+        for datagram in std::mem::take(&mut self.held) {
+            self.deliver(child, datagram);
+        }
+    }
+
+    /// Passes a message to the program, or holds it until the program is initialized.
+    ///
+    /// Under Maelstrom, no client sends a request before `init_ok`, and nobody broadcasts before `topology_ok`. That
+    /// must also hold after a restart. Other messages are passed at once, since a node may need its peers and the
+    /// services to initialize itself.
     fn deliver(&mut self, child: &mut Child, datagram: Datagram) {
         let line = str::from_utf8(&datagram.payload).unwrap_or_default();
         let is_early = || {
@@ -102,6 +121,7 @@ impl Node {
         if self.unanswered.is_some() && is_early() { self.held.push(datagram) } else { child.write_line(line) }
     }
 
+    /// Checks a line that the program has printed, and sends it to its destination.
     fn route(&mut self, child: &mut Child, line: String) {
         let Envelope { src, dest, body } = match parse(&line) {
             Ok(envelope) => envelope,
@@ -114,22 +134,32 @@ impl Node {
                 );
             }
         };
-        // The source may be another id: nodes forward requests so.
-        let (from, to) = (self.wire.address(&src), self.wire.address(&dest));
-        let ends = [("unknown-source", "src", &src, from), ("unknown-destination", "dest", &dest, to)];
-        if let Some((about, key, ..)) = ends.into_iter().find(|(.., id, at)| at.is_none() && *id != INITIALIZER) {
-            let (nodes, clients, services) = (self.wire.nodes.len() - 1, self.wire.clients.len(), SERVICES.join(", "));
-            let expected = format!("a `{key}` among n0 to n{nodes}, c0 to c{clients}, {services}");
-            return report_violation(about, format!("expected {expected}, found `{}`", excerpt(&line)));
+
+        // The source need not be this node, because nodes forward requests unchanged.
+        if self.wire.address(&src).is_none() && src != INITIALIZER {
+            return self.report_unknown_id("unknown-source", "src", &line);
         }
-        let Some(to) = to else { return self.answered(child, &body, &line) };
+        if dest == INITIALIZER {
+            return self.answered(child, &body, &line);
+        }
+        let Some(to) = self.wire.address(&dest) else {
+            return self.report_unknown_id("unknown-destination", "dest", &line);
+        };
+
         self.wire.send(line, to);
         if !self.wire.clients.contains(&to.node) {
             observe!(Sent { kind: if let Json::String(kind) = body.kind { kind } else { String::new() } });
         }
     }
 
-    /// Takes a message for the initializer.
+    fn report_unknown_id(&self, about: &'static str, key: &str, line: &str) {
+        let last_node = self.wire.nodes.len() - 1;
+        let last_client = self.wire.clients.len();
+        let expected = format!("a `{key}` among n0 to n{last_node}, c0 to c{last_client}, {}", SERVICES.join(", "));
+        report_violation(about, format!("expected {expected}, found `{}`", excerpt(line)));
+    }
+
+    /// Handles the program's reply to an initialization request.
     fn answered(&mut self, child: &mut Child, body: &Head, line: &str) {
         let Some((step, msg_id)) = self.unanswered else { return };
         // Maelstrom ignores a second reply to `init`.
@@ -140,7 +170,11 @@ impl Node {
             let expected = format!("the `type` {step}_ok and the `in_reply_to` {msg_id} in the reply to `{step}`");
             return report_violation("bad-reply", format!("expected {expected}, found `{}`", excerpt(line)));
         }
-        self.ask(child, (step == "init" && self.params.workload == Workload::Broadcast).then_some("topology"));
+        if step == "init" && self.params.workload == Workload::Broadcast {
+            self.begin_step(child, "topology");
+        } else {
+            self.finish_initialization(child);
+        }
     }
 }
 
@@ -148,7 +182,7 @@ fn parse(line: &str) -> Result<Envelope<'_>, String> {
     if line.len() as u64 >= codec::LIMIT {
         return Err(format!("a message must be shorter than {} MiB", codec::LIMIT >> 20));
     }
-    // serde would take an array for the fields in their order.
+    // serde would also accept an array, and take its elements as the fields.
     if !line.trim_start().starts_with('{') {
         return Err("it does not begin with `{`".to_owned());
     }

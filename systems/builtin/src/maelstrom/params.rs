@@ -96,15 +96,15 @@ pub(super) enum Workload {
 /// The state of the test itself, which no fault erases.
 #[derive(Default)]
 pub(super) struct Shared {
-    /// For each node that has booted, the request of its initialization that it has yet to answer.
+    /// For each node that has booted, the initialization request that it has yet to answer, or `None` if it is ready.
     pub unanswered: BTreeMap<NodeId, Option<&'static str>>,
-    /// The number of values that clients have made up.
+    /// The number of unique values that clients have generated.
     pub values: u64,
     /// For each slot among the keys in use, the total number of writes to the keys that have occupied it.
     pub writes: BTreeMap<u64, u64>,
-    /// For kafka: the highest offset that each key has acknowledged.
+    /// For kafka: the highest acknowledged offset of each key.
     pub ends: BTreeMap<String, i64>,
-    /// The operations that have ended, and those that have succeeded.
+    /// The numbers of operations of the main phase that have ended, and that have succeeded.
     pub ended: u64,
     pub succeeded: u64,
     /// Whether an operation other than a read has succeeded.
@@ -143,38 +143,44 @@ impl Params {
 
     /// The first key that is wrong or has no effect, as a diagnostic.
     pub(super) fn first_error(&self) -> Option<Diagnostic> {
-        let is_txn = matches!(self.workload, Workload::TxnListAppend | Workload::TxnRwRegister);
-        let (is_kv, is_broadcast) = (self.workload == Workload::LinKv, self.workload == Workload::Broadcast);
-        let has_new_keys = is_txn || self.workload == Workload::Kafka;
-        let txn = "it applies only to the workloads with transactions";
-        let unused = [
-            ("topology", self.topology.is_some() && !is_broadcast, "it applies only to the workload `broadcast`"),
-            (
-                "key_count",
-                self.key_count.is_some() && !has_new_keys && !is_kv,
-                "it applies only to `lin-kv`, `kafka` and transactions",
-            ),
-            ("consistency_model", self.consistency_model.is_some() && !is_txn, txn),
-            ("max_txn_length", self.max_txn_length.is_some() && !is_txn, txn),
-            (
-                "max_writes_per_key",
-                self.max_writes_per_key.is_some() && !has_new_keys,
-                "it applies only to `kafka` and transactions",
-            ),
-        ];
-        let unused = unused.into_iter().find_map(|(key, is_unused, why)| is_unused.then_some((key, why)));
-        if let Some((key, why)) = self.source().first_error().or(unused) {
-            Some(Diagnostic::error(format!("`{key}` has no effect here")).key(key).help(why))
-        } else if let Some(name) = self.consistency_model.as_deref().filter(|name| Level::named(name).is_none()) {
+        if let Some((key, why)) = self.source().first_error().or(self.unused_key()) {
+            return Some(Diagnostic::error(format!("`{key}` has no effect here")).key(key).help(why));
+        }
+        if let Some(name) = &self.consistency_model
+            && Level::named(name).is_none()
+        {
             let names: Vec<String> = Level::all().map(Level::name).collect();
             let help = suggest(name, "models", names.iter().map(String::as_str));
-            Some(Diagnostic::error(format!("unknown consistency model `{name}`")).key("consistency_model").help(help))
-        } else if let Some(path) = self.mounts.iter().find(|path| !path.starts_with('/')) {
-            Some(Diagnostic::error(format!("expected an absolute path, found `{path}`")).key("mounts"))
+            let error = Diagnostic::error(format!("unknown consistency model `{name}`"));
+            return Some(error.key("consistency_model").help(help));
+        }
+        if let Some(path) = self.mounts.iter().find(|path| !path.starts_with('/')) {
+            return Some(Diagnostic::error(format!("expected an absolute path, found `{path}`")).key("mounts"));
+        }
+        if self.executable().is_none() {
+            return Some(Diagnostic::error("the node has no executable").help("set `command` or `bin`"));
+        }
+        None
+    }
+
+    /// The first key that does not apply to the workload, and why.
+    fn unused_key(&self) -> Option<(&'static str, &'static str)> {
+        let is_txn = matches!(self.workload, Workload::TxnListAppend | Workload::TxnRwRegister);
+        let retires_keys = is_txn || self.workload == Workload::Kafka;
+        let has_keys = retires_keys || self.workload == Workload::LinKv;
+        let only_txn = "it applies only to the workloads with transactions";
+        if self.topology.is_some() && self.workload != Workload::Broadcast {
+            Some(("topology", "it applies only to the workload `broadcast`"))
+        } else if self.key_count.is_some() && !has_keys {
+            Some(("key_count", "it applies only to `lin-kv`, `kafka` and transactions"))
+        } else if self.consistency_model.is_some() && !is_txn {
+            Some(("consistency_model", only_txn))
+        } else if self.max_txn_length.is_some() && !is_txn {
+            Some(("max_txn_length", only_txn))
+        } else if self.max_writes_per_key.is_some() && !retires_keys {
+            Some(("max_writes_per_key", "it applies only to `kafka` and transactions"))
         } else {
-            self.executable()
-                .is_none()
-                .then(|| Diagnostic::error("the node has no executable").help("set `command` or `bin`"))
+            None
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The operations of histories as the requests and replies of Maelstrom's `doc/workloads.md`.
+//! Translates the operations of histories into requests, and replies into their results. The formats are those of
+//! Maelstrom's `doc/workloads.md`.
 
 use seedbed::check::transactions::{Access, Txn};
 use seedbed::history::Op;
@@ -7,6 +8,7 @@ use serde::Serialize;
 use serde_json::{Value as Json, json};
 
 use super::params::Workload;
+use super::wire::{KEY_DOES_NOT_EXIST, PRECONDITION_FAILED};
 
 /// An operation that a node is asked for.
 pub(super) trait Request: Op {
@@ -16,7 +18,7 @@ pub(super) trait Request: Op {
     /// The result in the body of a reply of the right type. An error says what was expected.
     fn result(&self, workload: Workload, reply: &Json) -> Result<Self::Ret, &'static str>;
 
-    /// The result, if an error with this code says what the operation has found.
+    /// The result of the operation, if an error with this code is one, such as a missing key for a read.
     fn result_of_error(&self, _code: i64) -> Option<Self::Ret> {
         None
     }
@@ -27,7 +29,7 @@ pub(super) trait Request: Op {
     }
 }
 
-/// Returns its text.
+/// The operation of the workload `echo`, which must return its text.
 #[derive(Clone, Debug, Hash, Serialize)]
 pub(super) struct Echo(pub String);
 
@@ -46,7 +48,7 @@ impl Request for Echo {
     }
 }
 
-/// Returns a new id.
+/// The operation of the workload `unique-ids`, which returns a new id.
 #[derive(Clone, Debug, Hash, Serialize)]
 pub(super) struct Generate;
 
@@ -145,11 +147,11 @@ impl Request for StoreOp {
         }
     }
 
-    /// 20 is `key-does-not-exist`, and 22 is `precondition-failed`. Maelstrom ignores both, and so misses a lost key.
+    /// Maelstrom ignores the operations that end with these errors, and so misses a lost key.
     fn result_of_error(&self, code: i64) -> Option<StoreRet> {
         match (self, code) {
-            (StoreOp::Get { .. }, 20) => Some(StoreRet::Value(None)),
-            (StoreOp::Cas { .. }, 20 | 22) => Some(StoreRet::Swapped(false)),
+            (StoreOp::Get { .. }, KEY_DOES_NOT_EXIST) => Some(StoreRet::Value(None)),
+            (StoreOp::Cas { .. }, KEY_DOES_NOT_EXIST | PRECONDITION_FAILED) => Some(StoreRet::Swapped(false)),
             _ => None,
         }
     }
@@ -161,21 +163,9 @@ impl Request for Txn {
     }
 
     fn result(&self, _: Workload, reply: &Json) -> Result<Vec<Access>, &'static str> {
-        let list = |list: &Json| list.as_array()?.iter().map(Json::as_u64).collect::<Option<Vec<_>>>();
-        let completed = |(access, done): (&Access, &Json)| {
-            let (asked, [f, key, value]) = (micro_op(access), &done.as_array()?[..]) else { return None };
-            Some(match *access {
-                _ if (f, key) != (&asked[0], &asked[1]) => return None,
-                Access::List { key, .. } => {
-                    Access::List { key, found: Some(nullable(value, list)?.unwrap_or_default()) }
-                }
-                Access::Read { key, .. } => Access::Read { key, found: Some(nullable(value, Json::as_u64)?) },
-                _ => (*value == asked[2]).then(|| access.clone())?,
-            })
-        };
-        let done = reply["txn"].as_array().filter(|done| done.len() == self.accesses.len());
-        let done = done.and_then(|done| self.accesses.iter().zip(done).map(completed).collect());
-        done.ok_or("the `txn` of the request with the results of its reads")
+        const EXPECTED: &str = "the `txn` of the request with the results of its reads";
+        let replied = reply["txn"].as_array().filter(|replied| replied.len() == self.accesses.len()).ok_or(EXPECTED)?;
+        self.accesses.iter().zip(replied).map(|(access, replied)| completed(access, replied).ok_or(EXPECTED)).collect()
     }
 
     fn is_read(&self) -> bool {
@@ -183,6 +173,23 @@ impl Request for Txn {
     }
 }
 
+/// Returns an access with the result from its micro-operation in a reply, or `None` if that does not match the access.
+fn completed(access: &Access, replied: &Json) -> Option<Access> {
+    let [f, key, value] = &replied.as_array()?[..] else { return None };
+    let asked = micro_op(access);
+    if *f != asked[0] || *key != asked[1] {
+        return None;
+    }
+    let list = |list: &Json| list.as_array()?.iter().map(Json::as_u64).collect::<Option<Vec<_>>>();
+    match *access {
+        Access::List { key, .. } => Some(Access::List { key, found: Some(nullable(value, list)?.unwrap_or_default()) }),
+        Access::Read { key, .. } => Some(Access::Read { key, found: Some(nullable(value, Json::as_u64)?) }),
+        _ if *value == asked[2] => Some(access.clone()),
+        _ => None,
+    }
+}
+
+/// An access in the form `[f, key, value]`.
 fn micro_op(access: &Access) -> Json {
     match access {
         Access::Append { key, value } => json!(["append", key, value]),
@@ -192,7 +199,7 @@ fn micro_op(access: &Access) -> Json {
     }
 }
 
-/// `Some(None)` for null, and `None` for what `read` refuses.
+/// Reads a value that may be null. Returns `Some(None)` for null, and `None` if `read` rejects the value.
 fn nullable<T>(value: &Json, read: impl Fn(&Json) -> Option<T>) -> Option<Option<T>> {
     if value.is_null() { Some(None) } else { read(value).map(Some) }
 }

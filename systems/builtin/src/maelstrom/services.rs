@@ -1,4 +1,5 @@
-//! The services of Maelstrom's `doc/services.md`. The seed decides how stale the weak ones are.
+//! The key/value stores and the timestamp oracle that nodes can use, as described in Maelstrom's `doc/services.md`.
+//! The seed decides how stale the replies of `seq-kv` and `lww-kv` are.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -7,7 +8,7 @@ use std::rc::Rc;
 use seedbed::{rand, time};
 use serde_json::{Value as Json, json};
 
-use super::wire::{self, Wire};
+use super::wire::{self, KEY_DOES_NOT_EXIST, MALFORMED_REQUEST, NOT_SUPPORTED, PRECONDITION_FAILED, Wire};
 
 /// How many changes a client of `seq-kv` may lag behind, as in Maelstrom.
 const MAX_LAG: u64 = 31;
@@ -19,6 +20,7 @@ const SKEW_NS: u64 = 10_000_000;
 /// The data of all services. It survives a crash of their node.
 #[derive(Default)]
 pub(super) struct Services {
+    /// A sequential store whose clients cannot lag is linearizable.
     linearizable: Sequential,
     sequential: Sequential,
     /// By key: the timestamp and the value on each replica.
@@ -33,7 +35,7 @@ struct Sequential {
     latest: u64,
     /// By key: its values, each with the first state that has it.
     versions: BTreeMap<String, Vec<(u64, Json)>>,
-    /// By client.
+    /// By client: the number of the last state that it has seen.
     seen: BTreeMap<String, u64>,
 }
 
@@ -42,9 +44,12 @@ pub(super) async fn serve(services: Rc<RefCell<Services>>) {
     let wire = Wire::open();
     for id in 0.. {
         let message = wire.receive().await;
-        let ([src, dest], request) = (["src", "dest"].map(|key| message[key].as_str().unwrap_or("")), &message["body"]);
-        // An answer to a reply could begin an endless exchange of errors.
-        if let Some(to) = wire.address(src).filter(|_| request["type"] != "error") {
+        let [src, dest] = ["src", "dest"].map(|key| message[key].as_str().unwrap_or(""));
+        let request = &message["body"];
+        // Answering an error could begin an endless exchange of errors.
+        if request["type"] != "error"
+            && let Some(to) = wire.address(src)
+        {
             let mut reply = services.borrow_mut().answer(dest, src, request);
             reply["in_reply_to"] = request["msg_id"].clone();
             wire.send(wire::message(id, dest, src, &reply), to);
@@ -54,15 +59,16 @@ pub(super) async fn serve(services: Rc<RefCell<Services>>) {
 
 impl Services {
     fn answer(&mut self, service: &str, client: &str, request: &Json) -> Json {
-        let fields: &[&str] = match (service == "lin-tso", request["type"].as_str()) {
-            (true, Some("ts")) => &[],
-            (false, Some("read")) => &["key"],
-            (false, Some("write")) => &["key", "value"],
-            (false, Some("cas")) => &["key", "from", "to"],
-            _ => return error(10, format!("{service} has no request of the type {}", request["type"])),
+        let is_store = service != "lin-tso";
+        let fields: &[&str] = match request["type"].as_str() {
+            Some("ts") if !is_store => &[],
+            Some("read") if is_store => &["key"],
+            Some("write") if is_store => &["key", "value"],
+            Some("cas") if is_store => &["key", "from", "to"],
+            _ => return error(NOT_SUPPORTED, format!("{service} has no request of the type {}", request["type"])),
         };
         if let Some(field) = fields.iter().find(|field| request.get(field).is_none()) {
-            return error(12, format!("the request has no `{field}`"));
+            return error(MALFORMED_REQUEST, format!("the request has no `{field}`"));
         }
         match service {
             "lin-kv" => self.linearizable.answer(client, request, 0),
@@ -75,7 +81,8 @@ impl Services {
         }
     }
 
-    /// Before each request one replica tells another of the key, and the higher timestamp wins.
+    /// Answers a request to `lww-kv` from a random replica. Before that, one random replica passes its value of the key
+    /// to another, which keeps the value with the higher timestamp.
     fn answer_from_a_replica(&mut self, request: &Json) -> Json {
         let replicas = self.replicated.entry(request["key"].to_string()).or_default();
         let [from, to, asked] = [(); 3].map(|()| rand::below(REPLICAS) as usize);
@@ -85,8 +92,9 @@ impl Services {
         }
         let (reply, written) = execute(request, replicas[asked].as_ref().map(|(_, value)| value));
         if let Some(value) = written {
-            // Its last digit is the replica, so no two are equal.
+            // A timestamp modulo `REPLICAS` is the replica that has made it, so those of two replicas never tie.
             let clock = time::now().as_nanos() + asked as u64 * SKEW_NS;
+            // The write must win over the value that it replaces, even if that came from a clock that is ahead.
             let clock = clock.max(stamp(&replicas[asked]).map_or(0, |stamp| stamp / REPLICAS + 1));
             replicas[asked] = Some((clock * REPLICAS + asked as u64, value.clone()));
         }
@@ -95,11 +103,15 @@ impl Services {
 }
 
 impl Sequential {
-    /// A request that changes nothing in a past state is answered there. All others act on the latest.
+    /// Answers a request from a random state that the client may still see, if the request changes nothing in that
+    /// state. Otherwise the request acts on the latest state.
     fn answer(&mut self, client: &str, request: &Json, max_lag: u64) -> Json {
-        let (versions, oldest) =
-            (self.versions.entry(request["key"].to_string()).or_default(), self.latest.saturating_sub(max_lag));
-        versions.drain(..versions.partition_point(|(since, _)| *since <= oldest).saturating_sub(1));
+        let versions = self.versions.entry(request["key"].to_string()).or_default();
+        let oldest = self.latest.saturating_sub(max_lag);
+        // No client can see the values that had already been replaced in the oldest state.
+        let obsolete = versions.partition_point(|(since, _)| *since <= oldest).saturating_sub(1);
+        versions.drain(..obsolete);
+
         let seen = self.seen.entry(client.to_owned()).or_default();
         let execute_in = |state| {
             let value = versions.iter().rfind(|(since, _)| *since <= state).map(|(_, value)| value);
@@ -127,13 +139,13 @@ fn execute<'a>(request: &'a Json, value: Option<&Json>) -> (Json, Option<&'a Jso
         (Some("write"), _) => (json!({ "type": "write_ok" }), Some(&request["value"])),
         (Some("read"), Some(value)) => (json!({ "type": "read_ok", "value": value }), None),
         (Some("cas"), None) if request["create_if_not_exists"] == true => swapped(),
-        (_, None) => (error(20, "the key does not exist".to_owned()), None),
+        (_, None) => (error(KEY_DOES_NOT_EXIST, "the key does not exist".to_owned()), None),
         (_, Some(value)) if *value == request["from"] => swapped(),
-        (_, Some(value)) => (error(22, format!("expected {}, found {value}", request["from"])), None),
+        (_, Some(value)) => (error(PRECONDITION_FAILED, format!("expected {}, found {value}", request["from"])), None),
     }
 }
 
-fn error(code: u32, text: String) -> Json {
+fn error(code: i64, text: String) -> Json {
     json!({ "type": "error", "code": code, "text": text })
 }
 

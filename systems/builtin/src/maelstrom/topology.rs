@@ -20,6 +20,7 @@ pub(super) enum Topology {
 impl Topology {
     /// The neighbours of a node among `count`. A grid and a tree are filled row by row.
     pub(super) fn neighbours(self, node: usize, count: usize) -> impl Iterator<Item = usize> {
+        // The side of the smallest square that holds all nodes.
         let side = (count - 1).isqrt() + 1;
         let are_linked = move |low: usize, high: usize| match self {
             Topology::Grid => high == low + side || (high == low + 1 && !high.is_multiple_of(side)),

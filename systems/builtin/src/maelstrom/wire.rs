@@ -1,4 +1,5 @@
-//! Maelstrom's messages on our network: each line is one datagram, as it was printed.
+//! Carries Maelstrom's messages over the simulated network. Each line that a node prints travels unchanged as one
+//! datagram.
 
 use std::fmt::Display;
 
@@ -22,6 +23,12 @@ pub(super) const SERVICES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"]
 
 const PORT: u16 = 1;
 
+/// The error codes of Maelstrom's `doc/protocol.md` that the services send or the clients interpret.
+pub(super) const NOT_SUPPORTED: i64 = 10;
+pub(super) const MALFORMED_REQUEST: i64 = 12;
+pub(super) const KEY_DOES_NOT_EXIST: i64 = 20;
+pub(super) const PRECONDITION_FAILED: i64 = 22;
+
 /// The socket of the running node, and the addresses of all ids.
 pub(super) struct Wire {
     pub socket: UdpSocket,
@@ -36,15 +43,17 @@ impl Wire {
         Wire { socket, nodes: node::of_role(NODE), clients: node::of_role(CLIENT), service: node::of_role(SERVICE)[0] }
     }
 
+    /// The address of an id such as `n0`, `c1` or `lin-kv`. The result is `None` for an unknown id, and for
+    /// [`INITIALIZER`].
     pub(super) fn address(&self, id: &str) -> Option<Addr> {
-        let number = |prefix| {
-            let is_plain = |digits: &&str| *digits == "0" || !digits.starts_with(['0', '+']);
-            id.strip_prefix(prefix).filter(is_plain)?.parse::<usize>().ok()
-        };
-        let node = match (number('n'), number('c')) {
-            (Some(number), _) => self.nodes.get(number)?,
-            (_, Some(number)) => self.clients.get(number.checked_sub(1)?)?,
-            _ => SERVICES.contains(&id).then_some(&self.service)?,
+        let node = if let Some(number) = number_after('n', id) {
+            self.nodes.get(number)?
+        } else if let Some(number) = number_after('c', id) {
+            self.clients.get(number.checked_sub(1)?)?
+        } else if SERVICES.contains(&id) {
+            &self.service
+        } else {
+            return None;
         };
         Some(node.port(PORT))
     }
@@ -54,13 +63,23 @@ impl Wire {
         self.socket.send_to(line, to);
     }
 
-    /// The next message. The node that printed it has checked that it is one.
+    /// Receives the next message. The sending node has already checked that it is valid.
     pub(super) async fn receive(&self) -> Json {
         serde_json::from_slice(&self.socket.recv_from().await.payload).unwrap_or_default()
     }
 }
 
-/// A message of ours. Maelstrom's have an `id` too, on which some nodes rely.
+/// The number in an id that begins with `prefix`. Spellings such as `n01` and `n+1` are not valid ids.
+fn number_after(prefix: char, id: &str) -> Option<usize> {
+    let digits = id.strip_prefix(prefix)?;
+    if digits != "0" && digits.starts_with(['0', '+']) {
+        return None;
+    }
+    digits.parse().ok()
+}
+
+/// Formats a message of a client, a service or the initializer. It has an `id`, because Maelstrom's messages have one,
+/// and some nodes rely on that.
 pub(super) fn message(id: u64, src: &str, dest: &str, body: &Json) -> String {
     format!(r#"{{"id":{id},"src":"{src}","dest":"{dest}","body":{body}}}"#)
 }
@@ -74,10 +93,13 @@ fn describe(line: &str) -> Description {
     };
     let name = match body.remove("type") {
         Some(Json::String(name)) => name,
-        other => other.map_or("message".to_owned(), |name| name.to_string()),
+        Some(other) => other.to_string(),
+        None => "message".to_owned(),
     };
     let ids = ["msg_id", "in_reply_to"].into_iter().filter_map(|key| body.remove_entry(key));
     let ids: String = ids.map(|(key, value)| format!(", {key}: {value}")).collect();
+
+    // If one end is a service, it is shown as the first field, since all services are on one node.
     let service = ["src", "dest"].into_iter().find(|key| SERVICES.iter().any(|id| message[key] == *id));
     let service = service.map(|key| (key.to_owned(), message[key].take()));
     // Values are shown as JSON, since that is what the program has printed.
@@ -89,7 +111,7 @@ fn describe(line: &str) -> Description {
     Description { name, text: format!("{data}{ids}"), data: data.into() }
 }
 
-/// The beginning of a text of any length.
+/// The beginning of a text that may be too long for an error message.
 pub(super) fn excerpt(text: impl Display) -> String {
     text.to_string().chars().take(400).collect()
 }

@@ -23,16 +23,19 @@ const INITIALIZATION: Duration = Duration::from_secs(9);
 
 /// Waits until each node has answered `init`, and `topology` if it gets one. The first client does it for all.
 pub(super) async fn init(cx: Client<Params>, _: NoArgs) {
+    if cx.index != 0 {
+        return;
+    }
     let deadline = time::now() + INITIALIZATION;
-    for node in node::of_role(NODE).into_iter().filter(|_| cx.index == 0) {
+    for node in node::of_role(NODE) {
         let unanswered = || cx.params.shared.borrow().unanswered.get(&node).copied().unwrap_or(Some("init"));
-        while let Some(step) = unanswered().filter(|_| !has_failed_permanently(node)) {
+        while let Some(step) = unanswered()
+            && !has_failed_permanently(node)
+        {
             if time::now() >= deadline {
-                let (node, help) = (node.name(), "a node must end each message with a newline and flush its output");
-                return report_violation(
-                    "no-init",
-                    format!("{node} did not answer `{step}` within {INITIALIZATION:?}; {help}"),
-                );
+                let help = "a node must end each message with a newline and flush its output";
+                let text = format!("{} did not answer `{step}` within {INITIALIZATION:?}; {help}", node.name());
+                return report_violation("no-init", text);
             }
             time::sleep(Duration::from_millis(10)).await;
         }
@@ -59,15 +62,21 @@ impl Default for Requests {
 /// Makes requests at random times. Each client keeps its own pace, so that a fault of one does not move the others.
 pub(super) async fn requests(cx: Client<Params>, Requests { rate, ops }: Requests) {
     let mut client = Generator::new(&cx.params);
-    let (longest_gap, mut next) = (Duration::from_secs_f64(2.0 * cx.count as f64 / rate), time::now());
-    for _ in (0..).take_while(|made| ops == 0 || *made < ops) {
+    // The gaps are uniform from zero to twice their mean.
+    let longest_gap = Duration::from_secs_f64(2.0 * cx.count as f64 / rate);
+    let mut next = time::now();
+    let mut made = 0;
+    while ops == 0 || made < ops {
+        made += 1;
         next = time::now().max(next + rand::duration(Duration::ZERO, longest_gap));
+        // A gap may outlast the phase, so the client checks for its end every second.
         while cx.running() && time::now() < next {
             time::sleep_until(next.min(time::now() + Duration::from_secs(1))).await;
         }
         if !cx.running() {
             return;
         }
+
         let has_succeeded = client.any().await;
         let mut shared = cx.params.shared.borrow_mut();
         shared.ended += 1;
@@ -75,13 +84,13 @@ pub(super) async fn requests(cx: Client<Params>, Requests { rate, ops }: Request
         if !has_succeeded && cx.params.availability == Some(1.0) {
             report_violation(
                 "availability",
-                format!("expected each operation to succeed, but {}", client.connection.trouble),
+                format!("expected each operation to succeed, but {}", client.connection.last_error),
             );
         }
     }
 }
 
-/// Reads what the run has left, until that succeeds. The first client does it for all.
+/// Checks the availability, and then reads the final state until that succeeds. The first client does it for all.
 pub(super) async fn finish(cx: Client<Params>, _: NoArgs) {
     if cx.index > 0 {
         return;
@@ -94,6 +103,8 @@ pub(super) async fn finish(cx: Client<Params>, _: NoArgs) {
             format!("expected {least} of the operations to succeed, found {succeeded} of {ended}"),
         );
     }
+
+    // A node that has restarted at the heal must be initialized again.
     init(cx, NoArgs {}).await;
     let mut client = Generator::new(&params);
     // A node that refuses all but reads must not pass.
@@ -101,9 +112,10 @@ pub(super) async fn finish(cx: Client<Params>, _: NoArgs) {
         client.any().await;
         client.connection.turn_to_the_next_node().await;
     }
+
     match params.workload {
-        Workload::Echo => client.insist(Echo("final".to_owned())).await,
-        Workload::UniqueIds => client.insist(Generate).await,
+        Workload::Echo => client.perform_until_ok(Echo("final".to_owned())).await,
+        Workload::UniqueIds => client.perform_until_ok(Generate).await,
         Workload::Broadcast | Workload::GSet | Workload::GCounter | Workload::PnCounter => {
             time::sleep(CONVERGENCE).await;
             let nodes = node::of_role(NODE);
@@ -118,17 +130,13 @@ pub(super) async fn finish(cx: Client<Params>, _: NoArgs) {
         Workload::Kafka => consumer::read_all(&mut client.connection).await,
         Workload::LinKv => {
             for key in 0..params.key_count() {
-                client.insist(StoreOp::Get { key: key.to_string() }).await;
+                client.perform_until_ok(StoreOp::Get { key: key.to_string() }).await;
             }
         }
         Workload::TxnListAppend | Workload::TxnRwRegister => {
-            let keys = |(&place, &writes): (&u64, &u64)| {
-                (0..writes).step_by(params.max_writes_per_key() as usize).map(move |write| (place, write))
-            };
-            let keys: Vec<_> = params.shared.borrow().writes.iter().flat_map(keys).collect();
-            for keys in keys.chunks(params.max_txn_length() as usize) {
-                let accesses = keys.iter().map(|&(place, write)| access(&params, place, write, None)).collect();
-                client.insist(Txn { level: params.level(), accesses }).await;
+            for keys in written_keys(&params).chunks(params.max_txn_length() as usize) {
+                let accesses = keys.iter().map(|&key| access(&params, key, None)).collect();
+                client.perform_until_ok(Txn { level: params.level(), accesses }).await;
             }
         }
     }
@@ -137,8 +145,9 @@ pub(super) async fn finish(cx: Client<Params>, _: NoArgs) {
 /// A client that draws its operations.
 struct Generator {
     connection: Connection,
-    /// For lin-kv: the key and the value that it has seen last, so that many a compare-and-set succeeds.
-    last: (String, String),
+    /// For lin-kv: the key and the value that it has seen last. A compare-and-set uses them, so that it can succeed.
+    last_key: String,
+    last_value: String,
     consumer: Consumer,
 }
 
@@ -146,14 +155,16 @@ impl Generator {
     fn new(params: &Rc<Params>) -> Generator {
         Generator {
             connection: Connection::open(params.clone()),
-            last: ("0".to_owned(), "0".to_owned()),
+            last_key: "0".to_owned(),
+            last_value: "0".to_owned(),
             consumer: Consumer::default(),
         }
     }
 
     /// Performs an operation of the workload. Returns whether it has succeeded.
     async fn any(&mut self) -> bool {
-        let (params, connection) = (self.connection.params.clone(), &mut self.connection);
+        let params = self.connection.params.clone();
+        let connection = &mut self.connection;
         match params.workload {
             Workload::Echo => connection.perform(Echo(format!("echo {}", fresh(&params)))).await.is_some(),
             Workload::UniqueIds => connection.perform(Generate).await.is_some(),
@@ -185,63 +196,87 @@ impl Generator {
         true
     }
 
-    /// No value is written twice, so a read names its write.
+    /// Performs an operation of lin-kv. No value is written twice, so the result of a read identifies the write.
     async fn on_a_register(&mut self, params: &Params) -> bool {
-        let (key, value) = (rand::below(params.key_count()).to_string(), fresh(params).to_string());
+        let key = rand::below(params.key_count()).to_string();
+        let value = fresh(params).to_string();
         let op = match rand::below(4) {
             0 => StoreOp::Put { key, value: value.clone() },
-            1 => StoreOp::Cas { key: self.last.0.clone(), expected: Some(self.last.1.clone()), new: value.clone() },
+            1 => {
+                StoreOp::Cas { key: self.last_key.clone(), expected: Some(self.last_value.clone()), new: value.clone() }
+            }
             _ => StoreOp::Get { key },
         };
         let key = op.key().unwrap_or_default().to_owned();
-        match self.connection.perform(op).await {
-            Some(StoreRet::Value(Some(found))) => self.last = (key, found),
-            Some(StoreRet::Done | StoreRet::Swapped(true)) => self.last = (key, value),
-            Some(_) => {}
+        self.last_value = match self.connection.perform(op).await {
+            Some(StoreRet::Value(Some(found))) => found,
+            Some(StoreRet::Done | StoreRet::Swapped(true)) => value,
+            Some(_) => return true,
             None => return false,
-        }
+        };
+        self.last_key = key;
         true
     }
 
-    /// Asks one node after the other, since only a leader may be willing.
-    async fn insist(&mut self, op: impl Request) {
+    /// Sends an operation to one node after the other until it succeeds, since only a leader may accept it.
+    async fn perform_until_ok(&mut self, op: impl Request) {
         while self.connection.perform(op.clone()).await.is_none() {
             self.connection.turn_to_the_next_node().await;
         }
     }
 }
 
-/// 0, 1, 2 and so on, over all clients.
+/// Returns a value that no client has used yet: 0, 1, 2 and so on.
 pub(super) fn fresh(params: &Params) -> u64 {
     let mut shared = params.shared.borrow_mut();
     shared.values += 1;
     shared.values - 1
 }
 
-/// Half of the accesses write. The first places are the hottest.
+/// Draws a transaction. Each access is a write with a probability of one half.
 fn txn(params: &Params) -> Txn {
-    let draw = |_| {
-        let place = rand::below(params.key_count()).min(rand::below(params.key_count()));
+    let mut accesses = Vec::new();
+    for _ in 0..rand::between(1, params.max_txn_length()) {
+        // The minimum of two draws makes the first slots the most contended.
+        let slot = rand::below(params.key_count()).min(rand::below(params.key_count()));
         let mut shared = params.shared.borrow_mut();
-        let (writes, is_write) = (shared.writes.entry(place).or_default(), rand::chance(0.5));
-        let write = std::mem::replace(writes, *writes + u64::from(is_write));
-        access(params, place, write, is_write.then(|| write % params.max_writes_per_key() + 1))
-    };
-    Txn { level: params.level(), accesses: (0..rand::between(1, params.max_txn_length())).map(draw).collect() }
+        let writes = shared.writes.entry(slot).or_default();
+        let key = key_at(params, slot, *writes);
+        let mut value = None;
+        if rand::chance(0.5) {
+            // The values of each key are 1, 2, 3 and so on.
+            value = Some(*writes % params.max_writes_per_key() + 1);
+            *writes += 1;
+        }
+        accesses.push(access(params, key, value));
+    }
+    Txn { level: params.level(), accesses }
 }
 
-/// Returns the key that occupies a slot after the given number of writes.
-pub(super) fn key_at(params: &Params, place: u64, writes: u64) -> u64 {
-    writes / params.max_writes_per_key() * params.key_count() + place
+/// All keys that transactions have tried to write, including those that have been replaced since.
+fn written_keys(params: &Params) -> Vec<u64> {
+    let mut keys = Vec::new();
+    for (&slot, &writes) in &params.shared.borrow().writes {
+        for first_write in (0..writes).step_by(params.max_writes_per_key() as usize) {
+            keys.push(key_at(params, slot, first_write));
+        }
+    }
+    keys
 }
 
-/// Returns a read or a write of the key that occupies a slot after the given number of writes.
-fn access(params: &Params, place: u64, writes: u64, value: Option<u64>) -> Access {
-    let key = key_at(params, place, writes);
-    match (params.workload == Workload::TxnListAppend, value) {
-        (true, Some(value)) => Access::Append { key, value },
-        (true, None) => Access::List { key, found: None },
-        (false, Some(value)) => Access::Write { key, value },
-        (false, None) => Access::Read { key, found: None },
+/// Returns the key that occupies a slot after the given number of writes to that slot. There are `key_count` slots, and
+/// each gets a new key after `max_writes_per_key` writes.
+pub(super) fn key_at(params: &Params, slot: u64, writes: u64) -> u64 {
+    writes / params.max_writes_per_key() * params.key_count() + slot
+}
+
+/// Returns a write of `value` to a key, or a read of the key if there is no value.
+fn access(params: &Params, key: u64, value: Option<u64>) -> Access {
+    let is_list = params.workload == Workload::TxnListAppend;
+    match value {
+        Some(value) if is_list => Access::Append { key, value },
+        Some(value) => Access::Write { key, value },
+        None if is_list => Access::List { key, found: None },
+        None => Access::Read { key, found: None },
     }
 }
