@@ -23,7 +23,7 @@ use runner::{Ending, Runner, Verdict};
 
 pub(crate) const NAME: &str = "test";
 
-/// The subjects of the violations that other code asks about.
+/// The last parts of the signatures `test:failed`, `test:timeout` and `test:leak`.
 const FAILED: &str = "failed";
 const TIMED_OUT: &str = "timeout";
 const LEAKED: &str = "leak";
@@ -43,7 +43,7 @@ pub fn is_test_leak(kind: &FailureKind) -> bool {
     matches!(kind, FailureKind::Violation { oracle, about } if oracle == NAME && about == LEAKED)
 }
 
-/// The name in reports of the tests that one run has.
+/// Returns the name under which reports show the tests of one run.
 pub fn name_of_tests(tests: &[String]) -> String {
     match tests {
         [test] => test.clone(),
@@ -51,7 +51,8 @@ pub fn name_of_tests(tests: &[String]) -> String {
     }
 }
 
-/// A test may well be busy for seconds. After this long, libtest too warns of one.
+/// How long a test may be busy before that counts as a livelock. A test may well be busy for seconds, and libtest too
+/// warns about one only after a minute.
 const LIVELOCK: Duration = Duration::from_secs(60);
 
 /// The executable of a scenario, which is the same for all seeds.
@@ -159,22 +160,34 @@ impl Op for Run {
 
 fn program(params: &Params) -> Program {
     let Params { target, helpers, args, directory, cpus, overlays, env, pass_env, patience, .. } = params;
-    let program = Program::new(target).args(args).current_dir(directory).cpus(*cpus).as_test(*patience);
-    let program = overlays.iter().fold(program.allow_panics().livelock_after(LIVELOCK), Program::overlay);
+    let mut program = Program::new(target).args(args).current_dir(directory).cpus(*cpus).as_test(*patience);
+    program = program.allow_panics().livelock_after(LIVELOCK);
+    for directory in overlays {
+        program = program.overlay(directory);
+    }
     let built = Executables::provided().paths;
-    let program = helpers.iter().fold(program, |program, helper| program.mount(&built[helper], helper));
-    let program = env.iter().fold(program, |program, (name, value)| program.env(name, value));
-    pass_env.iter().fold(program, |program, name| {
-        program.secret_env(name, &variables::get(name).expect("`build` has found the variable"))
-    })
+    for helper in helpers {
+        program = program.mount(&built[helper], helper);
+    }
+    for (name, value) in env {
+        program = program.env(name, value);
+    }
+    for name in pass_env {
+        program = program.secret_env(name, &variables::get(name).expect("`build` has found the variable"));
+    }
+    program
 }
 
+/// The workload `run`: it runs the test, and reports the verdict of its runner.
 async fn run(cx: Client<Params>, _: NoArgs) {
     let Params { runner, target, tests, .. } = &*cx.params;
-    let (program, test) = (program(&cx.params), name_of_tests(tests));
+    let program = program(&cx.params);
+    let test = name_of_tests(tests);
     let call = history::invoke(Run(test.clone()));
+
     let seen = Rc::new(RefCell::new((runner.judge(tests), Excerpt::default())));
-    let (mut child, watched) = (program.spawn(), seen.clone());
+    let watched = seen.clone();
+    let mut child = program.spawn();
     child.close_stdin();
     child.watch(move |line, _| {
         let (judge, excerpt) = &mut *watched.borrow_mut();
@@ -182,10 +195,11 @@ async fn run(cx: Client<Params>, _: NoArgs) {
         excerpt.push(line);
     });
     let code = child.wait().await;
+
     let (judge, excerpt) = &*seen.borrow();
     let failed = match judge.verdict(Ending { code, is_by_main_thread: child.has_main_thread_exited() }) {
         Verdict::Passed => match child.leak() {
-            Some(leak) => Failed(LEAKED, format!("the test {leak}")),
+            Some(leak) => Failed { about: LEAKED, text: format!("the test {leak}") },
             None => return call.ok(code),
         },
         // Without an operation that has succeeded the run is vacuous, so that no command counts it as a pass.
@@ -193,16 +207,22 @@ async fn run(cx: Client<Params>, _: NoArgs) {
             call.note_error(why);
             return call.fail();
         }
-        Verdict::Missing => Failed("missing", format!("`{target}` has no test `{test}`")),
-        Verdict::Failed(kind, what) => Failed(kind, format!("the test {what}\n{excerpt}")),
+        Verdict::Missing => Failed { about: "missing", text: format!("`{target}` has no test `{test}`") },
+        Verdict::Failed(about, what) => Failed { about, text: format!("the test {what}\n{excerpt}") },
     };
     call.ok(code);
     event::note(failed);
 }
 
-struct Failed(&'static str, String);
+/// The note from which [`TestResult`] makes a violation.
+struct Failed {
+    /// The last part of the signature.
+    about: &'static str,
+    text: String,
+}
 
-/// The runner decides the verdict, because a test may be expected to panic.
+/// Fails the run if the runner reports that the test has failed. A panic alone does not fail it, because a test may be
+/// expected to panic.
 #[derive(Default)]
 struct TestResult;
 
@@ -210,6 +230,6 @@ impl Invariant for TestResult {
     const NAME: &'static str = NAME;
 
     fn subscribe(on: &mut On<Self>) {
-        on.note(|_, _, Failed(about, text)| Err(Violation::about(*about, text)));
+        on.note(|_, _, Failed { about, text }| Err(Violation::about(*about, text)));
     }
 }

@@ -1,4 +1,5 @@
-//! The parts of a test's output, and those that its failure shows.
+//! Separates a test's own output from that of its framework and from stack traces, and selects the lines that the
+//! report of a failure shows.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -31,9 +32,11 @@ impl OutputParts {
     /// Returns the part to which the next line belongs.
     pub fn of(&mut self, line: &str) -> OutputPart {
         let begins_stack = line.starts_with("goroutine ") && line.ends_with("]:");
-        // A test that goes on after its stacks has only logged them.
-        self.is_in_stacks = begins_stack || self.is_in_stacks && !line.starts_with("=== ") && !line.starts_with("--- ");
-        self.is_in_list = line == "failures:" || self.is_in_list && line.starts_with("    ");
+        // If Go's `testing` package goes on after the stacks, the test has only logged them.
+        let ends_stacks = line.starts_with("=== ") || line.starts_with("--- ");
+        self.is_in_stacks = begins_stack || (self.is_in_stacks && !ends_stacks);
+        self.is_in_list = line == "failures:" || (self.is_in_list && line.starts_with("    "));
+
         if self.is_in_list || is_of_libtest(line) || is_of_go(line) {
             OutputPart::Framing
         } else if self.is_in_stacks {
@@ -45,6 +48,7 @@ impl OutputParts {
 }
 
 fn is_of_libtest(line: &str) -> bool {
+    // The beginning and the end of each such line.
     const AROUND: [(&str, &str); 7] = [
         ("running ", " test"),
         ("running ", " tests"),
@@ -79,7 +83,8 @@ impl Excerpt {
             OutputPart::Stacks | OutputPart::Framing => return,
         };
         self.lines.push_back(line.to_owned());
-        self.lines.drain(..self.lines.len().saturating_sub(MAX_LINES + self.stack_lines));
+        let surplus = self.lines.len().saturating_sub(MAX_LINES + self.stack_lines);
+        self.lines.drain(..surplus);
     }
 }
 

@@ -22,7 +22,9 @@ impl Runner {
     /// Returns whether these tests passed on the host, given their output and their exit code.
     pub fn passes(self, tests: &[String], lines: impl IntoIterator<Item = String>, code: i32) -> bool {
         let mut judge = self.judge(tests);
-        lines.into_iter().for_each(|line| judge.read(&line));
+        for line in lines {
+            judge.read(&line);
+        }
         judge.verdict(Ending { code, is_by_main_thread: None }) == Verdict::Passed
     }
 
@@ -50,7 +52,7 @@ pub(super) enum Verdict {
     Skipped(&'static str),
     /// The executable does not have the test.
     Missing,
-    /// The last part of the signature, and what has happened, as a predicate.
+    /// The last part of the signature, and what has happened, in words that can follow "the test".
     Failed(&'static str, String),
 }
 
@@ -60,10 +62,8 @@ impl Verdict {
     }
 
     fn exited(code: i32) -> Verdict {
-        Verdict::Failed(
-            "failed",
-            format!("exited with code {code}{}", if code == 0 { " before it finished" } else { "" }),
-        )
+        let when = if code == 0 { " before it finished" } else { "" };
+        Verdict::Failed(super::FAILED, format!("exited with code {code}{when}"))
     }
 }
 
@@ -87,6 +87,7 @@ impl Judge for ExitCode {
     }
 }
 
+/// The judge for Rust's test framework.
 #[derive(Default)]
 struct Libtest {
     /// The number of tests that it has announced.
@@ -94,10 +95,17 @@ struct Libtest {
     has_summary: bool,
 }
 
+/// The number in a line such as `running 1 test` or `running 3 tests`.
+fn announced_tests(line: &str) -> Option<usize> {
+    let (_, announcement) = line.rsplit_once("running ")?;
+    announcement.trim_end_matches('s').strip_suffix(" test")?.parse().ok()
+}
+
 impl Judge for Libtest {
     fn read(&mut self, line: &str) {
-        let announced = || line.rsplit_once("running ")?.1.trim_end_matches('s').strip_suffix(" test")?.parse().ok();
-        self.tests = self.tests.or_else(announced);
+        if self.tests.is_none() {
+            self.tests = announced_tests(line);
+        }
         // libtest writes `test result: `, `ok` and the counts separately, so other output may come in between.
         self.has_summary |= line.contains(" passed; 0 failed; ");
     }
@@ -109,6 +117,7 @@ impl Judge for Libtest {
         match code {
             0 if self.tests.unwrap_or(0) == 0 => Verdict::Missing,
             0 if has_finished => Verdict::Passed,
+            // libtest exits with this code if a test has failed.
             101 => Verdict::failed(),
             code => Verdict::exited(code),
         }
@@ -125,8 +134,8 @@ enum GoState {
     Failed,
 }
 
-/// It follows the lines that name the selected tests. The final `PASS` or `FAIL` says nothing that the exit code does
-/// not, and is too easily confused with other output.
+/// The judge for Go's `testing` package. It follows the lines that name the selected tests. The final `PASS` or `FAIL`
+/// says nothing that the exit code does not, and is too easily confused with other output.
 struct GoTesting {
     tests: BTreeMap<String, GoState>,
     /// Whether the warning that `-test.run` matches nothing has followed the last result.
@@ -145,12 +154,18 @@ impl GoTesting {
 /// The test that a line such as `--- PASS: TestA (0.00s)` or `=== RUN   TestA` is about, and its new state.
 fn go_event(line: &str) -> Option<(&str, GoState)> {
     // The line is read from its end, since anything may precede it. An unfinished escape sequence there even swallows
-    // the text up to the first letter.
-    if let Some((before, name)) = line.strip_suffix("s)").and_then(|it| it.rsplit_once(" (")?.0.rsplit_once(": ")) {
+    // the text up to and including the first letter, so the words are matched without that letter.
+    if let Some((before, name)) = split_result(line) {
         let results = [("ASS", GoState::Passed), ("KIP", GoState::Skipped), ("AIL", GoState::Failed)];
         return results.into_iter().find(|(word, _)| before.ends_with(word)).map(|(_, state)| (name, state));
     }
     line.rsplit_once("UN   ").map(|(_, name)| (name, GoState::Running))
+}
+
+/// Splits `--- PASS: TestA (0.00s)` into `--- PASS` and `TestA`.
+fn split_result(line: &str) -> Option<(&str, &str)> {
+    let (result, _seconds) = line.strip_suffix("s)")?.rsplit_once(" (")?;
+    result.rsplit_once(": ")
 }
 
 impl Judge for GoTesting {
@@ -159,7 +174,8 @@ impl Judge for GoTesting {
         if let Some((name, new)) = go_event(line)
             && let Some(state) = self.tests.get_mut(name)
         {
-            (*state, self.matches_nothing) = (new, false);
+            *state = new;
+            self.matches_nothing = false;
         }
         self.matches_nothing |= line.ends_with("testing: warning: no tests to run");
         self.has_timed_out |= line.contains("panic: test timed out after ");
@@ -170,6 +186,7 @@ impl Judge for GoTesting {
         let any = |wanted| self.tests.values().any(|state| *state == wanted);
         let has_begun = self.tests.values().any(|state| *state != GoState::NotBegun);
         match code {
+            // Go's runtime exits with 2 after a panic, and `testing` reports a timeout by a panic.
             2 if self.has_timed_out => Verdict::Failed(super::TIMED_OUT, "timed out".to_owned()),
             2 if self.has_panicked => Verdict::Failed("panic", "panicked".to_owned()),
             // A `TestMain` may lose the result of its tests, and exit with 0.

@@ -1,4 +1,5 @@
-//! The values of the variables that a scenario only names. They may be secret, so they are never written to a file.
+//! The values of the environment variables that a scenario lists in `pass_env`. They may be secret, so they are never
+//! written to a file.
 
 use std::collections::BTreeMap;
 use std::env;
