@@ -1,4 +1,4 @@
-//! How many crash states runs have opened, and whether that was all.
+//! Summarises how many crash states the runs have opened, and whether their search was exhaustive.
 
 use std::fmt;
 
@@ -23,7 +23,8 @@ pub(crate) struct CrashStates {
 }
 
 impl CrashStates {
-    /// Adds up counters, each with its number of runs. A run that ended its process has none, and is not complete.
+    /// Adds up sets of counters, each given with the number of runs that it covers. Returns `None` if no set has crash
+    /// points. A run that ended its process has no counters, and so is not complete.
     pub(crate) fn of<'a>(all: impl IntoIterator<Item = (&'a Counters, u64)>) -> Option<CrashStates> {
         let mut sum = CrashStates::default();
         for (counters, runs) in all.into_iter().filter(|(counters, _)| counters.contains_key(IMAGE_POINTS)) {

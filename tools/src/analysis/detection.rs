@@ -1,4 +1,4 @@
-//! Measures how well a scenario detects mutations of the environment.
+//! Helpers for the commands that measure how well a scenario detects planted bugs and mutations of the environment.
 
 use std::ops::{ControlFlow, Range};
 
@@ -12,7 +12,7 @@ use crate::exec::batch::Batch;
 use crate::exec::worker::task::Task;
 use crate::exec::worker::{self, Run};
 
-/// The most seeds of one search for a mutation.
+/// The maximum number of seeds in one search for a mutation.
 pub(crate) const MAX_SEEDS: u64 = 1_000_000;
 
 /// Runs the seeds of a task in order, until `visit` returns a value.
@@ -26,7 +26,8 @@ pub(crate) fn search<T>(
     let tasks = std::slice::from_ref(task);
     let mut progress = batch.observer.search(runs.len() as u64);
     progress.now(format!("{}{}", task.scenario.path(), text::planted_flags(&task.planted)));
-    let (mut found, mut invalid) = (None, None);
+    let mut found = None;
+    let mut invalid = None;
     batch.run(tasks, &runs, |index, report| {
         progress.made(1);
         match report {
@@ -45,7 +46,7 @@ pub(crate) fn search<T>(
     Ok(found)
 }
 
-/// A search needs a scenario with many seeds.
+/// Returns an error for a frozen run, because a search needs a scenario with many seeds.
 pub(crate) fn reject_frozen(loaded: &Loaded<'_>) -> Result<()> {
     let Some(frozen) = &loaded.frozen else { return Ok(()) };
     let title = format!("expected a scenario with many seeds, found the frozen run `{}`", loaded.scenario.path());

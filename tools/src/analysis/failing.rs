@@ -1,4 +1,4 @@
-//! The run that a search starts from.
+//! Repeats and freezes a failing run, from which shrinking and the searches of `explain` start.
 
 use anyhow::{Context, Result};
 use seedbed::scenario::ScenarioFile;

@@ -1,9 +1,11 @@
-//! The file systems on which a failure still occurs, if it needs a power loss.
+//! Finds the file systems on which a failure that needs a power loss still occurs.
 //!
-//! Under another model the same seed draws another outcome, and a crash at another moment may meet another weakness of
-//! the system. So one rerun that passes proves nothing. Each model gets the same *trials*: the failing seeds, the other
-//! seeds of a short sweep, and then the failing runs with other draws of their disks. A model drops out as soon as it
-//! shows the failure. The model of the failing runs gets the trials too, and shows how much an absence means.
+//! Under another model of the file system, the same seed draws another outcome of the power loss, and a crash at
+//! another moment may expose another weakness of the system. So one rerun that passes proves nothing.
+//!
+//! Each model therefore gets the same *trials*: the failing seeds, the other seeds of a short sweep, and then the
+//! failing runs with reseeded disks. A model gets no more trials once it has shown the failure. The model of the
+//! failing runs gets all of them, as a control: its failure rate tells how significant it is if another never fails.
 
 use std::collections::BTreeSet;
 use std::iter;
@@ -22,30 +24,33 @@ use crate::exec::batch::Batch;
 use crate::exec::worker::task::Task;
 use crate::exec::worker::{Run, death};
 
-/// The most trials for each model.
+/// The maximum number of trials for each model.
 pub(crate) const TRIALS: usize = 32;
 
 /// The CPU time for the reruns of all bugs of a sweep, and for those of a single run. The first trial is always made.
 pub(crate) const SWEEP_BUDGET: Duration = Duration::from_secs(10);
 const RUN_BUDGET: Duration = Duration::from_secs(1);
 
-/// A run that has failed after a power loss that met unsynced data.
+/// A run that has failed after a power loss at which there was unsynced data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Suspect {
     seed: u64,
     /// The index of its scenario.
     pub scenario: usize,
     first_loss_ns: u64,
-    /// Whether the run came as far as its crash states. Otherwise it has failed after a fault of its own.
+    /// Whether the run has opened crash states. Otherwise it has failed after a power loss among its faults.
     has_states: bool,
 }
 
 impl Suspect {
-    /// The run, if its failure is a bug and lost data may be the cause.
+    /// Returns the run as a suspect, if its failure is a bug and lost data may be the cause.
     pub(crate) fn of(scenario: usize, report: &Report) -> Option<Suspect> {
         let failure = report.failure.as_ref()?;
         let is_bug = !failure.kind.is_inconclusive() && failure.kind.counter().is_none();
-        let first_loss_ns = report.first_loss_ns.filter(|_| is_bug)?;
+        if !is_bug {
+            return None;
+        }
+        let first_loss_ns = report.first_loss_ns?;
         let has_states = report.counters.get(IMAGE_STATES).is_some_and(|&states| states > 0);
         Some(Suspect { seed: report.seed, scenario, first_loss_ns, has_states })
     }
@@ -87,7 +92,8 @@ impl Reruns {
 impl FileSystems {
     /// Adds the reruns of another shard.
     pub(crate) fn add(&mut self, other: FileSystems) {
-        // The shards have found the bug in scenarios with different models. Either result is true on its own.
+        // If the shards have found the bug in scenarios with different models, their results cannot be added. Each is
+        // true on its own, and one is chosen by its name, so that the order of the shards does not matter.
         if self.own.model != other.own.model {
             if other.own.model.name() < self.own.model.name() {
                 *self = other;
@@ -114,7 +120,7 @@ impl FileSystems {
 #[derive(Clone, Copy)]
 struct Trial {
     run: Run,
-    /// Other draws of the disks.
+    /// If set, the disks are reseeded.
     reseed: Option<Reseed>,
 }
 
@@ -133,8 +139,8 @@ pub(crate) struct Inquiry<'a> {
 }
 
 impl Inquiry<'_> {
-    /// Makes the reruns. `None` if the failure needs no lost data, or if a signal or the death of a worker has ended
-    /// them before the first trial was complete.
+    /// Makes the reruns. Returns `None` if the failure needs no lost data, or if a signal or the death of a worker has
+    /// ended the reruns before the first trial was complete.
     ///
     /// # Errors
     ///
@@ -149,6 +155,7 @@ impl Inquiry<'_> {
         if self.fails_without_loss(batch)? != Some(false) {
             return Ok(None);
         }
+
         let began = Instant::now();
         let cpu_before = cpu::used();
         let mut progress = batch.observer.search(trials.len() as u64);
@@ -160,24 +167,32 @@ impl Inquiry<'_> {
                 break;
             };
             found = more;
-            // Other threads of a test program add to the CPU time, and other programs to the wall-clock time.
+
             batch.end_idle_workers();
-            let spent = cpu::used().saturating_sub(cpu_before).min(began.elapsed() * batch.jobs.min(2) as u32);
+            // Both measures can be too high: other threads of a test program add to the CPU time, and other programs
+            // to the wall-clock time. So the lower one counts.
+            let cpu_time = cpu::used().saturating_sub(cpu_before);
+            let spent = cpu_time.min(began.elapsed() * batch.jobs.min(2) as u32);
             // The number of trials that the budget allows, at the cost per trial so far.
             let affordable = (self.budget.div_duration_f64(spent) * stage.end as f64) as usize;
             stage = stage.end..(2 * stage.end).min(affordable).min(trials.len());
         }
+        if found.runs == 0 {
+            return Ok(None);
+        }
+
         let made = &trials[..found.runs as usize];
-        found.seeds =
-            made.iter().map(|trial| (trial.run.scenario, trial.run.seed)).collect::<BTreeSet<_>>().len() as u64;
-        Ok(Some(found).filter(|found| found.runs > 0))
+        let seeds: BTreeSet<_> = made.iter().map(|trial| (trial.run.scenario, trial.run.seed)).collect();
+        found.seeds = seeds.len() as u64;
+        Ok(Some(found))
     }
 
+    /// The trials, in the order in which they are made.
     fn trials(&self) -> Vec<Trial> {
         let run_of = |suspect: &Suspect| Run { scenario: suspect.scenario, seed: suspect.seed };
         let is_new = |run: &Run| self.suspects.iter().all(|suspect| run_of(suspect) != *run);
         let plain = self.suspects.iter().map(run_of).chain(self.others.iter().copied().filter(is_new));
-        // A run with crash states tries the outcomes of its disks by itself.
+        // A run with crash states already tries the outcomes of a power loss, and so need not be reseeded.
         let drawn: Vec<&Suspect> = self.suspects.iter().filter(|suspect| !suspect.has_states).collect();
         let reseeded = (1..).zip(drawn.iter().cycle()).map(|(number, suspect)| Trial {
             run: run_of(suspect),
@@ -198,8 +213,8 @@ impl Inquiry<'_> {
         Ok(fails)
     }
 
-    /// Adds the results of some trials under the own model, and under those that have not shown the failure yet. `None`
-    /// if not all of these runs have a result. `made` is called after each trial.
+    /// Makes some trials under the model of the failing runs, and under those that have not shown the failure yet.
+    /// Returns `found` with their results added, or `None` if a run has no result. `made` is called after each trial.
     fn rerun(
         &self,
         trials: &[Trial],
@@ -223,6 +238,7 @@ impl Inquiry<'_> {
             seed: trial.reseed.map_or(trial.run.seed, |reseed| reseed.number),
         };
         let runs: Vec<Run> = reruns.iter().enumerate().map(run).collect();
+
         let mut results = 0;
         batch.run(&tasks, &runs, |nth, report| {
             let Some(report) = report.filter(|report| !death::is_death(report)) else { return ControlFlow::Break(()) };

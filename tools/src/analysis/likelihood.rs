@@ -55,7 +55,10 @@ impl Search<'_> {
         // The failure is certain at its own time, and the steepest rise may come just before.
         let certain = Sample { at_ns: end, failed: self.tries, first_pass: None };
         if let Some((from, to)) = steepest(&[&samples[..], &[certain]].concat()) {
-            samples.extend(self.rates(&mut *progress, batch, spread(from, to, count / 2 + 1).split_off(1))?);
+            let mut times = spread(from, to, count / 2 + 1);
+            // The first time is `from`, which has been sampled.
+            times.remove(0);
+            samples.extend(self.rates(&mut *progress, batch, times)?);
             samples.sort_by_key(|sample| sample.at_ns);
         }
         Ok(samples)
@@ -72,6 +75,7 @@ impl Search<'_> {
             (0..times.len()).flat_map(|scenario| (1..=self.tries).map(move |seed| Run { scenario, seed })).collect();
         let mut samples: Vec<Sample> =
             times.into_iter().map(|at_ns| Sample { at_ns, failed: 0, first_pass: None }).collect();
+
         let mut limit = None;
         batch.run(&tasks, &runs, |nth, report| {
             progress.made(1);
@@ -84,8 +88,9 @@ impl Search<'_> {
                 report.violations().next().is_some_and(|failure| failure.identity == self.failure.identity)
             });
             let sample = &mut samples[scenario];
-            sample.failed += u64::from(fails);
-            if !fails {
+            if fails {
+                sample.failed += 1;
+            } else {
                 sample.first_pass.get_or_insert(seed);
             }
             ControlFlow::Continue(())
@@ -104,13 +109,14 @@ impl Search<'_> {
 /// Returns `count` evenly spaced times in `from..to`, rounded as far as their distance allows.
 fn spread(from: u64, to: u64, count: u64) -> Vec<u64> {
     let step = (to - from) / count;
-    let unit =
-        std::iter::successors(Some(1), |unit: &u64| unit.checked_mul(10)).take_while(|unit| unit * 10 <= step).last();
-    let rounded = |at: u64| at / unit.unwrap_or(1) * unit.unwrap_or(1);
-    let mut all: Vec<u64> = (0..count)
-        .map(|n| from + (u128::from(to - from) * u128::from(n) / u128::from(count)) as u64)
-        .map(|at| if at == from { at } else { rounded(at) })
-        .collect();
+    // The unit of rounding is the greatest power of ten that is at most a tenth of the step, or else 1.
+    let unit = 10_u64.pow((step / 10).max(1).ilog10());
+    let mut all = Vec::new();
+    for n in 0..count {
+        let at = from + (u128::from(to - from) * u128::from(n) / u128::from(count)) as u64;
+        // Rounding `from` down would leave the range.
+        all.push(if at == from { at } else { at / unit * unit });
+    }
     all.dedup();
     all
 }

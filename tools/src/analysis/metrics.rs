@@ -1,4 +1,4 @@
-//! The percentiles of metrics, as JSON has them.
+//! The percentiles of metrics, in the form that the JSON output has.
 //!
 //! [`seedbed::metric`] defines the metrics. Percentiles cover all operations or faults of all runs; a balance has one
 //! value per run.
@@ -14,13 +14,13 @@ use serde::{Deserialize, Serialize};
 pub(crate) struct Percentiles<T> {
     /// How many values there are.
     pub count: u64,
-    /// Half are no greater.
+    /// The median.
     pub p50: T,
-    /// Nine in ten are no greater.
+    /// The 90th percentile.
     pub p90: T,
     /// The 99th percentile.
     pub p99: T,
-    /// The greatest.
+    /// The maximum.
     pub max: T,
 }
 
@@ -35,13 +35,13 @@ impl<T> Percentiles<T> {
 /// The metrics of one run, or of several. This is a stable interface: fields may be added, but are never renamed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Figures {
-    /// Consistency latency; none if the system declares nothing.
+    /// Consistency latency, or `None` if the system does not define it.
     pub consistency: Option<Consistency>,
     /// Fault recovery time, by kind of fault.
     pub recovery: BTreeMap<String, Recovered>,
-    /// The same over all kinds.
+    /// Fault recovery time, over all kinds of fault.
     pub recovery_of_all: Recovered,
-    /// Load balance; none if there was no work.
+    /// Load balance, or `None` if there was no work.
     pub balance: Option<Balance>,
     /// Shares that the system declares, by name, from 0 to 1.
     #[serde(default)]
@@ -51,18 +51,18 @@ pub(crate) struct Figures {
 /// Consistency latency.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Consistency {
-    /// In virtual nanoseconds, of operations that became visible everywhere.
+    /// The latency of the operations that became visible everywhere, in virtual nanoseconds.
     pub latency_ns: Percentiles<u64>,
-    /// Operations that did not until the end of their run.
+    /// The number of operations that were not visible everywhere by the end of their run.
     pub never_visible: u64,
 }
 
 /// Fault recovery time.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Recovered {
-    /// In virtual nanoseconds, of faults after which operations completed again.
+    /// The recovery time of the faults after which operations completed again, in virtual nanoseconds.
     pub time_ns: Percentiles<u64>,
-    /// Faults after which none did until the end of their run.
+    /// The number of faults after which no operation completed by the end of their run.
     pub unrecovered: u64,
 }
 
@@ -71,9 +71,9 @@ pub(crate) struct Recovered {
 pub(crate) struct Balance {
     /// The unit of work: `messages`, or the names of events.
     pub work: String,
-    /// Work of the busiest node by the mean.
+    /// The work of the busiest node, divided by the mean.
     pub max_over_mean: Percentiles<f64>,
-    /// Coefficient of variation.
+    /// The coefficient of variation of the nodes' work.
     pub variation: Percentiles<f64>,
 }
 

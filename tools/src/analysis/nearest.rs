@@ -18,14 +18,14 @@ use crate::exec::subject::Subject;
 use crate::exec::worker::Run;
 use crate::exec::worker::task::Task;
 
-/// How long before the failure other draws begin, in microseconds.
+/// How long before the failure a candidate is reseeded, in microseconds.
 const LEAD_TIMES_US: [u64; 12] =
     [100, 1_000, 3_000, 10_000, 30_000, 100_000, 300_000, 1_000_000, 2_000_000, 4_000_000, 8_000_000, 16_000_000];
 
-/// How many other draws are tried at each time.
+/// How many reseeded candidates are tried at each of these times.
 const TRIES: u64 = 3;
 
-/// The most listed preemptions that are left out, beginning with the last.
+/// The maximum number of listed preemptions that are left out in turn, beginning with the last.
 const MAX_PREEMPTIONS: usize = 16;
 
 /// One of the two runs of a comparison.
@@ -113,9 +113,10 @@ fn without_a_fault<'a>(subject: &Subject<'a>, failing: &FailingRun) -> Result<Ve
     Ok(candidates)
 }
 
-/// The candidates that have other draws from some time before the failure on, each with that time.
+/// The candidates that are reseeded from some time before the failure on, each with that time.
 fn reseeded<'a>(subject: &Subject<'a>, failing: &FailingRun) -> Vec<(u64, Side<'a>)> {
-    let (seed, mut candidates) = (failing.report.seed, Vec::new());
+    let seed = failing.report.seed;
+    let mut candidates = Vec::new();
     let replay = subject.replay_line(seed);
     for earlier in LEAD_TIMES_US.map(|us| us * 1_000).into_iter().filter(|earlier| *earlier < failing.failure.at_ns) {
         let at_ns = failing.failure.at_ns - earlier;

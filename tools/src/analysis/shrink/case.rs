@@ -68,7 +68,8 @@ impl Case {
             thaw(fault, observations);
         }
 
-        // A smaller run would miss the other bounds. The known failures stay, since they would otherwise end it first.
+        // An expectation stays only if missing it is the failure, since a smaller run would miss the others. The known
+        // failures stay too, since one of them might otherwise end the run first.
         let Expect { mut run, known, .. } = file.expect;
         run.retain(|counter, _| Some(counter.as_str()) == failure.counter());
         file.expect = Expect { run, known, ..Expect::default() };
@@ -143,6 +144,11 @@ impl Case {
         let mut case = self.clone();
         edit(&mut case.file);
         case
+    }
+
+    /// A copy of the case with another seed.
+    pub(crate) fn with_seed(&self, seed: u64) -> Case {
+        Case { seed, ..self.clone() }
     }
 
     /// A copy of the case without one of its faults.

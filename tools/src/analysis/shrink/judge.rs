@@ -75,13 +75,15 @@ impl Judge<'_> {
             Some(Cutoff::Interrupt)
         } else if self.left == 0 {
             Some(Cutoff::Runs)
+        } else if self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+            Some(Cutoff::Time)
         } else {
-            self.deadline.filter(|deadline| Instant::now() >= *deadline).map(|_| Cutoff::Time)
+            None
         }
     }
 
-    /// The first of the candidates that fails as the original did, and its report. One that fails so without its
-    /// planted bugs does not count: it fails for another reason.
+    /// Returns the index and the report of the first candidate that fails as the original did. A candidate does not
+    /// count if it also fails without its planted bugs, because its failure then has another cause.
     ///
     /// # Errors
     ///
@@ -89,19 +91,23 @@ impl Judge<'_> {
     pub(crate) fn first(&mut self, candidates: &[Case]) -> Result<Option<(usize, Report)>> {
         let mut from = 0;
         while let Some((nth, report)) = self.first_failing(&candidates[from..], None)? {
-            let case = &candidates[from + nth];
-            let sound = Case { planted: Vec::new(), ..case.clone() };
-            if case.planted.is_empty() || self.reproductions(&[sound], 0..1)?[0].is_empty() {
-                return Ok((!self.batch.stop.is_interrupted()).then_some((from + nth, report)));
+            let index = from + nth;
+            let case = &candidates[index];
+            let without_bugs = Case { planted: Vec::new(), ..case.clone() };
+            let has_other_cause = !case.planted.is_empty() && self.reproduce(&without_bugs)?.is_some();
+            if !has_other_cause {
+                // An interruption may have prevented the run without the bugs.
+                return Ok(if self.batch.stop.is_interrupted() { None } else { Some((index, report)) });
             }
-            self.rejected.insert(self.text_and_hash(case).1);
-            from += nth + 1;
+            let (_, hash) = self.text_and_hash(case);
+            self.rejected.insert(hash);
+            from = index + 1;
         }
         Ok(None)
     }
 
-    /// The first of the candidates that fails as the original did, and its report. The run must have the digest
-    /// `world`, if given.
+    /// Returns the index and the report of the first candidate that fails as the original did, whatever the cause. If
+    /// `world` is given, the run must also have that `world` digest.
     ///
     /// # Errors
     ///
@@ -160,7 +166,7 @@ impl Judge<'_> {
         self.progress.made(judged as u64);
         // A candidate that was refused only for its digest may still be accepted later.
         if world.is_none() {
-            let rejected = judged - usize::from(found.is_some());
+            let rejected = if found.is_some() { judged - 1 } else { judged };
             self.rejected.extend(batch[..rejected].iter().map(|candidate| candidate.hash));
         }
         Ok(found)
@@ -176,13 +182,19 @@ impl Judge<'_> {
         Ok(self.reproductions(cases, 1..seeds + 1)?.iter().map(|reports| reports.len() as u64).collect())
     }
 
-    /// For each case, the runs that reproduce the failure, of its seed plus each of `offsets`. These runs do not count
-    /// against the limit.
+    /// Runs one case, and returns its report if it reproduces the failure. The run does not count against the limit.
     ///
     /// # Errors
     ///
-    /// If the runs cannot be made.
-    pub(crate) fn reproductions(&self, cases: &[Case], offsets: Range<u64>) -> Result<Vec<Vec<Report>>> {
+    /// If the run cannot be made.
+    pub(crate) fn reproduce(&self, case: &Case) -> Result<Option<Report>> {
+        let mut reports = self.reproductions(std::slice::from_ref(case), 0..1)?;
+        Ok(reports[0].pop())
+    }
+
+    /// Runs each case with its seed plus each of `offsets`. Returns, for each case, the reports of the runs that
+    /// reproduce the failure.
+    fn reproductions(&self, cases: &[Case], offsets: Range<u64>) -> Result<Vec<Vec<Report>>> {
         let mut found = vec![Vec::new(); cases.len()];
         let mut tasks = Vec::new();
         let mut runs = Vec::new();
@@ -192,7 +204,11 @@ impl Judge<'_> {
             runs.extend(offsets.clone().map(|offset| Run { scenario: index, seed: case.seed.wrapping_add(offset) }));
         }
         self.batch.run(&tasks, &runs, |nth, report| {
-            found[runs[nth].scenario].extend(report.filter(|report| self.reproduces(report)).map(|report| *report));
+            if let Some(report) = report
+                && self.reproduces(&report)
+            {
+                found[runs[nth].scenario].push(*report);
+            }
             ControlFlow::Continue(())
         })?;
         Ok(found)

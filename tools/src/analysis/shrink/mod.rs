@@ -45,12 +45,14 @@ use search::Shrunk;
 /// The default of `--shrink-runs`.
 const DEFAULT_RUNS: u64 = 400;
 
-/// The same for a run with preemptions at sites, which takes several attempts, as long as that run is short: with at
-/// most this many events and hits of breakpoints, it takes about 0.1 s.
+/// The default for a short run with preemptions at sites. Shrinking a race takes several attempts, and so more runs.
 const DEFAULT_RUNS_OF_RACE: u64 = 2000;
+
+/// The maximum number of events and hits of breakpoints in such a short run, which then takes about 0.1 s.
 const MAX_WORK_OF_RACE: u64 = 25_000;
 
-/// Shrinks a run, with at most `limit` candidates or else the default, and within `time`.
+/// Shrinks a run, and returns it as it was before and after. The search runs at most `limit` candidates, or a default
+/// number, and ends after `time`.
 ///
 /// # Errors
 ///
@@ -66,6 +68,8 @@ pub(crate) fn smallest(
     let Report { preemptions, events, breakpoint_hits, .. } = &failing.report;
     let is_short_race = !preemptions.is_empty() && events + breakpoint_hits <= MAX_WORK_OF_RACE;
     let limit = limit.unwrap_or(if is_short_race { DEFAULT_RUNS_OF_RACE } else { DEFAULT_RUNS });
+
+    // The search starts from the run with only the planted bugs that its failure needs.
     let Needed { task, innocent } = planted::needed(subject, &failing, batch)?;
     let original = Original::of(failing, subject.task(), subject.loaded.entry, batch)?;
     let mut reduced = None;
@@ -74,6 +78,7 @@ pub(crate) fn smallest(
         reduced = Some(Original::of(failing, task, subject.loaded.entry, batch)?);
     }
     let start = reduced.as_ref().unwrap_or(&original);
+
     let judge = Judge {
         entry: subject.loaded.entry,
         identity: &original.failure.identity,

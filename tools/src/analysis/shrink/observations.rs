@@ -23,6 +23,7 @@ struct Observed {
     at_ns: u64,
     node: String,
     kind: Kind,
+    /// It is empty for an operation that no trigger can name.
     name: String,
     /// The number of this occurrence in the main phase, from 1.
     nth: u64,
@@ -45,7 +46,8 @@ impl Observations {
     pub(crate) fn of(run: Run, runner: &mut dyn Runner, ops: &[String]) -> Result<Observations> {
         let total = runner.record(run).map_err(|why| anyhow!(why))?.len();
         let mut observations = Observations::default();
-        let (mut in_main, mut counts) = (false, BTreeMap::new());
+        let mut in_main = false;
+        let mut counts = BTreeMap::new();
         for from in (0..total).step_by(LINES) {
             for line in runner.lines(from..from + LINES).map_err(|why| anyhow!(why))? {
                 let TraceLine { at_ns, node, subject, .. } = line;
@@ -72,8 +74,9 @@ impl Observations {
         Ok(observations)
     }
 
-    /// The trigger for the given observation of the poll at `at_ns`. `None` for observation 0, which lies between
-    /// polls.
+    /// Returns the trigger for an observation of the poll at `at_ns`. The observations of a poll count from 1. The
+    /// result is `None` for 0, which stands for the moment between two polls, and if no trigger can name the
+    /// observation.
     pub(crate) fn observed(&self, at_ns: u64, observation: u64) -> Option<When> {
         let index = usize::try_from(observation).ok()?.checked_sub(1)?;
         // The simulator's own events are observed between two steps.
@@ -82,8 +85,8 @@ impl Observations {
         (!found.name.is_empty()).then(|| found.trigger())
     }
 
-    /// Triggers for the last event of each name before `at_ns`, latest first, each with its distance in nanoseconds.
-    /// `node` restricts the events to one node.
+    /// Returns up to `most` triggers: one for the last observation of each name until `at_ns`, latest first. Each comes
+    /// with its distance from `at_ns`, in nanoseconds. If `node` is given, only its observations count.
     pub(crate) fn before(&self, at_ns: u64, node: Option<&str>, most: usize) -> Vec<(When, u64)> {
         let mut names = Vec::new();
         let mut found = Vec::new();

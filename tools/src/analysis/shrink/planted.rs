@@ -20,12 +20,13 @@ const SEEDS: u64 = 30;
 pub(crate) struct Needed<'a> {
     /// The scenario, with these bugs.
     pub task: Task<'a>,
-    /// The other bugs, without those that may yet have caused the failure: it changed without them, and alone they
-    /// cause one of the same identity with one of [`SEEDS`] seeds.
+    /// The removed bugs that cannot have caused the failure. A bug is not listed if the failure changed without it, and
+    /// the bug alone causes a failure of the same identity with one of [`SEEDS`] seeds.
     pub innocent: Vec<String>,
 }
 
-/// Removes bugs for as long as the failure stays, first those that do not change it.
+/// Removes planted bugs for as long as a failure of the same identity remains. It prefers to remove those whose absence
+/// leaves the failure exactly as it was.
 ///
 /// # Errors
 ///
@@ -34,7 +35,8 @@ pub(crate) fn needed<'a>(subject: &Subject<'a>, failing: &FailingRun, batch: &Ba
     let scenario = without_planted(subject, failing)?;
     let original = &failing.failure;
     let task = |planted| Task::new(scenario.clone(), subject.loaded.entry.system, planted);
-    // The failures with the original identity, each with the index of its set of bugs.
+    // Runs each set of bugs with this many seeds. Returns the failures with the original identity, each with the index
+    // of its set.
     let failures = |sets: Vec<Vec<String>>, seeds: u64| -> Result<Vec<(usize, Failure)>> {
         let tasks: Vec<Task<'_>> = sets.into_iter().map(task).collect();
         let seeds = (0..seeds).map(|nth| failing.report.seed.wrapping_add(nth));
@@ -50,6 +52,8 @@ pub(crate) fn needed<'a>(subject: &Subject<'a>, failing: &FailingRun, batch: &Ba
         })?;
         Ok(found)
     };
+
+    // Sets are ranked by whether they have the very same failure, then by their size, then by the time of the failure.
     // Some failures always come at the end of the run, so the same time does not prove the same failure.
     let distance = |failure: &Failure, bugs: usize| (failure != original, bugs, failure.at_ns.abs_diff(original.at_ns));
     let mut planted = subject.planted.clone();
@@ -60,8 +64,12 @@ pub(crate) fn needed<'a>(subject: &Subject<'a>, failing: &FailingRun, batch: &Ba
     while !planted.is_empty() {
         // Each round tries every bug alone, and all bugs but one. With two bugs, these are the same sets.
         let without = |index| [&planted[..index], &planted[index + 1..]].concat();
-        let alone = planted.iter().filter(|_| planted.len() > 2).map(|bug| vec![bug.clone()]);
-        let fewer: Vec<Vec<String>> = alone.chain((0..planted.len()).map(without)).collect();
+        let mut fewer: Vec<Vec<String>> = Vec::new();
+        if planted.len() > 2 {
+            fewer.extend(planted.iter().map(|bug| vec![bug.clone()]));
+        }
+        fewer.extend((0..planted.len()).map(without));
+
         let nearest =
             failures(fewer.clone(), 1)?.into_iter().min_by_key(|(index, it)| distance(it, fewer[*index].len()));
         let Some((index, nearest)) = nearest else { break };

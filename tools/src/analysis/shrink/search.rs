@@ -1,4 +1,7 @@
-//! The search: first simpler cases with the same seed, then other seeds, then event triggers and role names.
+//! The order in which the passes are applied, and the division of the budget of runs among them.
+//!
+//! The search first tries simpler cases with the same seed, then other seeds, and then event triggers and role names. A
+//! case is *1-minimal* if the failure is lost without any single fault, node or preemption.
 
 use anyhow::Result;
 use seedbed::Report;
@@ -38,16 +41,16 @@ struct Search<'a> {
     original: Size,
     /// The last case that was within that size, or else the first case.
     fallback: (Case, Report),
-    /// The most candidates to spend in a row on cases above that size.
+    /// The maximum number of candidates to spend in a row on cases above that size.
     patience: u64,
-    /// The rest of the budget, while the case is above that size.
+    /// The part of the budget that is withheld from the judge while the case is above that size.
     withheld: u64,
 }
 
 /// The number of seeds that are tried if the case does not reproduce the failure with its own.
 const OTHER_SEEDS: u64 = 8;
 
-/// With so few preemptions, no other seed is tried. Most races need one or two.
+/// With at most this many preemptions, no other seed is tried. Most races need one or two.
 const ENOUGH_PREEMPTIONS: usize = 2;
 
 /// The number of seeds among which the same failure is sought, for a new start with its preemptions.
@@ -66,6 +69,7 @@ pub(crate) fn smallest(original: &Original, start: &Original, mut judge: Judge<'
     let (case, report) = first_case(start, &mut judge)?;
     let fallback = (case.clone(), report.clone());
     let mut search = Search { case, report, judge, original: size, fallback, patience: limit / 4, withheld: 0 };
+
     // The reserve is for making the result 1-minimal even if the exploration uses up its budget.
     let reserve = (limit / 5).min(search.judge.left);
     search.judge.left -= reserve;
@@ -78,18 +82,25 @@ pub(crate) fn smallest(original: &Original, start: &Original, mut judge: Judge<'
         search.explore()?;
     }
     let exploration_cutoff = search.judge.cutoff();
+
     search.judge.left += reserve;
     search.finish()?;
-    // With fewer planted bugs the run may have grown.
+    // With fewer planted bugs, the run may have grown. The original case is then the better result.
     if !search.fits()
-        && let Some(report) = search.judge.reproductions(std::slice::from_ref(&original.case), 0..1)?[0].pop()
+        && let Some(report) = search.judge.reproduce(&original.case)?
     {
         search.take(original.case.clone(), report);
     }
+
     let Search { case, report, mut judge, .. } = search;
     // Failure rates are not worth their runs for an unfinished result.
-    let necessity = judge.cutoff().is_none().then(|| triggers::necessity(&mut judge, &case)).transpose()?;
-    let necessity = necessity.filter(|_| !judge.batch.stop.is_interrupted());
+    let mut necessity = None;
+    if judge.cutoff().is_none() {
+        let measured = triggers::necessity(&mut judge, &case)?;
+        if !judge.batch.stop.is_interrupted() {
+            necessity = Some(measured);
+        }
+    }
     let cutoff = judge.cutoff().or(exploration_cutoff);
     Ok(Shrunk { case, report, innocent: Vec::new(), runs: limit - judge.left, limit, necessity, cutoff })
 }
@@ -99,11 +110,12 @@ fn first_case(original: &Original, judge: &mut Judge<'_>) -> Result<(Case, Repor
     let own = &original.case;
     let limit = judge.left;
     for offset in 0..=OTHER_SEEDS {
-        let case = Case { seed: own.seed.wrapping_add(offset), ..own.clone() };
+        let case = own.with_seed(own.seed.wrapping_add(offset));
         if let Some((_, report)) = judge.first_failing(std::slice::from_ref(&case), None)? {
             return Ok((case, report));
         }
     }
+    // If the search has ended before any candidate was run, nothing speaks against the original.
     if judge.left == limit && judge.cutoff().is_some() {
         return Ok((own.clone(), original.report.clone()));
     }
@@ -146,25 +158,29 @@ impl Search<'_> {
         let drawn = self.case.clone();
         self.reduce(&passes::preemptions::quick())?;
         let listed = |case: &Case| case.file.preemptions.as_ref().map_or(0, Vec::len);
-        let mut best = (self.case.clone(), self.report.clone());
+        let mut best_case = self.case.clone();
+        let mut best_report = self.report.clone();
+
         // A quarter of the budget is kept for the later passes.
-        let (reserve, mut seed) = ((self.judge.left + self.withheld) / 4, drawn.seed);
-        while drawn.file.preemptions.is_none() && listed(&best.0) > ENOUGH_PREEMPTIONS && self.judge.left > reserve {
-            let others =
-                Vec::from_iter((1..=SEEDS_PER_RESTART).map(|n| Case { seed: seed.wrapping_add(n), ..drawn.clone() }));
+        let reserve = (self.judge.left + self.withheld) / 4;
+        let mut seed = drawn.seed;
+        while drawn.file.preemptions.is_none() && listed(&best_case) > ENOUGH_PREEMPTIONS && self.judge.left > reserve {
+            let others: Vec<Case> = (1..=SEEDS_PER_RESTART).map(|n| drawn.with_seed(seed.wrapping_add(n))).collect();
             let Some((taken, report)) = self.judge.first(&others)? else { break };
             seed = others[taken].seed;
             self.take(others[taken].clone(), report);
             self.reduce(&passes::preemptions::quick())?;
-            if self.case.file.preemptions.is_some() && listed(&self.case) < listed(&best.0) {
-                best = (self.case.clone(), self.report.clone());
+            if self.case.file.preemptions.is_some() && listed(&self.case) < listed(&best_case) {
+                best_case = self.case.clone();
+                best_report = self.report.clone();
             }
-            self.take(best.0.clone(), best.1.clone());
+            self.take(best_case.clone(), best_report.clone());
         }
         self.reduce(&passes::preemptions::passes()).map(drop)
     }
 
-    /// Makes the case 1-minimal and names its nodes by role. A role can outlive its node, so the two steps alternate.
+    /// Makes the case 1-minimal and names its nodes by role. A fault that names a role no longer needs one particular
+    /// node, which may then be removable, so the two steps alternate.
     fn finish(&mut self) -> Result<()> {
         self.reduce(&passes::single_removals())?;
         loop {
@@ -203,6 +219,7 @@ impl Search<'_> {
         Ok(())
     }
 
+    /// Makes an accepted candidate the current case.
     fn take(&mut self, case: Case, report: Report) {
         self.judge.progress.now(case.size());
         self.case = case;
@@ -222,7 +239,8 @@ impl Search<'_> {
         Size::of(&self.case, &self.report, self.judge.entry).is_within(&self.original)
     }
 
-    /// Writes `leader` for `server-3` where that is the same run, and `server` for a list of all servers.
+    /// Replaces the name of a node by a selector such as `leader`, and a list of nodes by `all`, `rest` or their role,
+    /// wherever the run stays the same.
     fn name_by_role(&mut self) -> Result<()> {
         let Ok(instance) = self.judge.entry.system.instantiate(self.case.params()) else { return Ok(()) };
         let nodes = instance.nodes();

@@ -4,7 +4,7 @@ use seedbed::Report;
 use serde::Serialize;
 
 use super::case::Case;
-use super::passes::nodes;
+use super::passes::{nodes, work};
 use crate::catalog::registry::Entry;
 
 /// How large a case and its run are.
@@ -21,26 +21,30 @@ pub(crate) struct Size {
 impl Size {
     /// Measures a case, whose run has this report.
     pub(crate) fn of(case: &Case, report: &Report, entry: &Entry<'_>) -> Size {
-        let of_ops = |name: &str| report.counters.get(name).copied().unwrap_or(0);
         Size {
             faults: case.file.faults.len() as u64,
             preemptions: report.preemptions.len() as u64,
             nodes: nodes::of(case, entry).map_or(0, |nodes| nodes.len() as u64),
             clients: nodes::clients(case, entry) as u64,
-            operations: ["ops_ok", "ops_failed", "ops_unknown"].into_iter().map(of_ops).sum(),
+            operations: work::operations(report),
             virtual_ns: report.virtual_ns,
         }
     }
 
-    /// Whether no measure is above that of `bound`. A run with fewer preemptions may take longer, since it has another
-    /// schedule and so may meet its race later. So may one that has listable preemptions where `bound` has none.
+    /// Whether no measure is above that of `bound`.
+    ///
+    /// A run with fewer preemptions may take longer, since it has another schedule, and may reach its race later. The
+    /// same holds for a run whose preemptions can be listed, if those of `bound` cannot.
     pub(crate) fn is_within(&self, bound: &Size) -> bool {
-        let all = |size: &Size| [size.faults, size.nodes, size.clients, size.operations];
         let has_simpler_schedule = match bound.preemptions {
             0 => self.preemptions > 0,
             most => self.preemptions < most,
         };
         let is_short_enough = has_simpler_schedule || self.virtual_ns <= bound.virtual_ns;
-        is_short_enough && all(self).into_iter().zip(all(bound)).all(|(own, most)| own <= most)
+        is_short_enough
+            && self.faults <= bound.faults
+            && self.nodes <= bound.nodes
+            && self.clients <= bound.clients
+            && self.operations <= bound.operations
     }
 }

@@ -1,4 +1,4 @@
-//! Event triggers in place of times, and the necessity of each fault.
+//! Replaces the times of faults by event triggers, and measures how necessary each fault is.
 //!
 //! A timed fault hits the critical moment with one seed only. An event trigger hits that moment with other seeds too,
 //! and names it.
@@ -31,7 +31,7 @@ const ALONE_SEEDS: u64 = 4;
 /// A trigger replaces a time if this many more seeds fail. A smaller gain may be chance.
 const MIN_GAIN: u64 = 3;
 
-/// How often a case fails, of [`SEEDS`] seeds.
+/// With how many of [`SEEDS`] seeds a case fails.
 pub(crate) struct Necessity {
     /// With all its faults.
     pub with: u64,
@@ -63,13 +63,13 @@ pub(crate) fn alone(judge: &Judge<'_>, case: &Case) -> Result<Vec<Case>> {
         let Some(at) = time_of(&case.file.faults[index]) else { continue };
         for variant in by_event(judge, case, index, at)? {
             let alone = variant.with(|file| file.faults = vec![file.faults[index].clone()]);
-            all.extend((0..ALONE_SEEDS).map(|n| Case { seed: case.seed.wrapping_add(n), ..alone.clone() }));
+            all.extend((0..ALONE_SEEDS).map(|n| alone.with_seed(case.seed.wrapping_add(n))));
         }
     }
     Ok(all)
 }
 
-/// Puts an event in the place of a fault's time where more seeds fail then. Returns whether anything has changed.
+/// Replaces the time of each fault by an event trigger, if more seeds then fail. Returns whether anything has changed.
 ///
 /// # Errors
 ///
@@ -81,18 +81,24 @@ pub(crate) fn follow_events(judge: &mut Judge<'_>, case: &mut Case, report: &mut
         if case.file.faults.len() > MAX_FAULTS || judge.cutoff().is_some() {
             break;
         }
-        let mut open = by_event(judge, case, index, at)?;
+
+        // These lists begin with the current case, and get each variant that still fails with its seed.
         let mut failing = vec![case.clone()];
         let mut reports = vec![report.clone()];
-        while let Some((taken, report)) = judge.first(&open)? {
+        let mut untried = by_event(judge, case, index, at)?;
+        while let Some((taken, report)) = judge.first(&untried)? {
             reports.push(report);
-            failing.push(open.remove(taken));
-            open.drain(..taken);
+            failing.push(untried.remove(taken));
+            untried.drain(..taken);
         }
-        let rates = if failing.len() > 1 { judge.rates(&failing, SEEDS)? } else { Vec::new() };
+        if failing.len() == 1 {
+            continue;
+        }
+
+        let rates = judge.rates(&failing, SEEDS)?;
         // The first candidate wins a tie.
-        let best = rates.iter().enumerate().max_by_key(|(index, rate)| (**rate, Reverse(*index)));
-        if let Some((best, _)) = best.filter(|(_, rate)| **rate >= rates[0] + MIN_GAIN) {
+        let best = (0..rates.len()).max_by_key(|&nth| (rates[nth], Reverse(nth))).expect("there are several cases");
+        if rates[best] >= rates[0] + MIN_GAIN {
             *case = failing.swap_remove(best);
             *report = reports.swap_remove(best);
             has_changed = true;
@@ -106,17 +112,26 @@ fn time_of(fault: &FaultEntry) -> Option<u64> {
     fault.at.filter(|_| fault.when.is_none()).map(Time::nanos)
 }
 
-/// The case with a fault that follows one of the last events before it, on its own nodes or on any.
+/// Returns the variants of the case in which the fault at `index` follows one of the last events before its time `at`.
+/// Events on the first node that the fault hits come first, and then events on any node.
 fn by_event(judge: &Judge<'_>, case: &Case, index: usize, at: u64) -> Result<Vec<Case>> {
     let observations = judge.observations(case)?;
     let nodes = nodes::of(case, judge.entry).unwrap_or_default();
-    let hit = first_node(&case.file.faults[index].what, &nodes);
     let now = observations.main_ns + at;
-    let own =
-        hit.iter().flat_map(|node| observations.before(now, Some(node), EVENTS)).map(|found| (found, hit.clone()));
-    let others = observations.before(now, None, EVENTS).into_iter().map(|found| (found, None));
+    // Each trigger has its distance from the fault, and the node that the fault can call `self`.
+    let mut triggers = Vec::new();
+    if let Some(node) = first_node(&case.file.faults[index].what, &nodes) {
+        for (when, gap) in observations.before(now, Some(&node), EVENTS) {
+            triggers.push((when, gap, Some(node.clone())));
+        }
+    }
+    for (when, gap) in observations.before(now, None, EVENTS) {
+        triggers.push((when, gap, None));
+    }
+
     let mut all = Vec::new();
-    for ((when, gap), node) in own.chain(others) {
+    for (when, gap, node) in triggers {
+        // The first occurrence of the event is the simpler trigger, so it is tried before the exact one.
         let first = When { nth: None, ..when.clone() };
         for when in [first, when] {
             let mut case = case.clone();

@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use toml::{Table, Value};
 
-/// All variants of `value` in which `edit` has replaced one part.
+/// Returns all variants of `value` in which one part has been replaced. `edit` returns the replacements for a part.
 pub(super) fn edited(value: &Value, edit: &dyn Fn(&Value) -> Vec<Value>) -> Vec<Value> {
     let mut all = edit(value);
     match value {
@@ -43,7 +43,7 @@ pub(super) fn rename(value: &mut Value, name: &str, by: &str) {
     }
 }
 
-/// Writes a list of one name as the name.
+/// Replaces each list of a single name by that name.
 pub(super) fn unwrap_singletons(value: &mut Value) {
     match value {
         Value::Array(names) if names.len() == 1 && names[0].is_str() => *value = names.remove(0),

@@ -1,6 +1,6 @@
-//! Fewer faults, for a failure that depends on exact timing.
+//! The pass that removes faults from a failure that depends on exact timing.
 //!
-//! Such a failure is lost with any single fault, because each fault shifts what follows it. Removing faults one by one
+//! Such a failure is lost without any one fault, because each fault shifts what follows it. Removing faults one by one
 //! then makes no progress, even with other seeds: most seeds do not fail with all the faults either. So this pass gives
 //! up the run, and looks for the failure afresh. It keeps a few likely causes, gives them more time to act, and tries
 //! many seeds.
@@ -11,13 +11,13 @@ use seedbed::scenario::FaultEntry;
 use super::{Context, Pass};
 use crate::analysis::shrink::case::Case;
 
-/// The most faults that a candidate has. A case with no more than these is left to the other passes.
+/// The maximum number of faults in a candidate. A case with no more than these is left to the other passes.
 const FEW: usize = 5;
 
 /// The number of seeds for a candidate with one fault. A candidate with n faults gets an n-th of them.
 const SEEDS: usize = 24;
 
-/// The time of the first fault of a candidate that is moved ahead. Most systems are serving by then.
+/// The time of the first fault of a candidate whose faults are moved earlier. Most systems are serving by then.
 const EARLY_NS: u64 = 500_000_000;
 
 /// Keeps only the last faults, and tries each such case with many seeds.
@@ -35,12 +35,14 @@ impl Pass for Afresh {
             }
         }
         // The lists take turns, so that one that cannot fail does not use up the runs of the others.
-        let of_round = |round: usize| {
+        let mut all = Vec::new();
+        for round in 0..SEEDS {
             let seed = case.seed.wrapping_add(round as u64);
-            let due = lists.iter().filter(move |faults| round.is_multiple_of(faults.len()));
-            due.map(move |faults| Case { seed, ..case.with(|file| file.faults = faults.clone()) })
-        };
-        (0..SEEDS).flat_map(of_round).collect()
+            for faults in lists.iter().filter(|faults| round.is_multiple_of(faults.len())) {
+                all.push(Case { seed, ..case.with(|file| file.faults = faults.clone()) });
+            }
+        }
+        all
     }
 }
 
@@ -59,7 +61,8 @@ fn kind(fault: &FaultEntry) -> Option<&String> {
     fault.what.as_table()?.keys().next()
 }
 
-/// The faults as they are, and moved ahead with one of them lasting to the end of the main phase.
+/// The variants of a list of faults. In each but the last, the faults are moved earlier, and one of them lasts to the
+/// end of the main phase. The last variant is the list itself.
 fn variants(faults: Vec<FaultEntry>) -> Vec<Vec<FaultEntry>> {
     let at = |fault: &FaultEntry| fault.at.map(Time::nanos);
     let ahead = faults.iter().filter_map(at).min().unwrap_or(0).saturating_sub(EARLY_NS);

@@ -1,7 +1,8 @@
-//! Fewer faults, and faults of fewer nodes.
+//! The passes that remove faults, and nodes from the targets of faults.
 //!
-//! Delta debugging (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", TSE 2002), with parts
-//! that halve in size. Since draws are keyed, a run without a fault differs only in what follows from the fault.
+//! Faults are removed by delta debugging (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input",
+//! TSE 2002), with chunks that halve in size. Since draws are keyed, a run without a fault differs only in what follows
+//! from the fault.
 
 use toml::Value;
 
@@ -19,7 +20,7 @@ pub(crate) fn passes() -> impl Iterator<Item = Box<dyn Pass>> {
 
 /// Removes chunks of consecutive faults.
 pub(crate) struct Chunks {
-    /// The number of faults in a chunk.
+    /// The number of faults in a chunk, or `usize::MAX` for all of them.
     pub size: usize,
 }
 
@@ -50,7 +51,7 @@ pub(crate) struct OtherSeeds<P> {
 
 impl<P: Pass> Pass for OtherSeeds<P> {
     fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
-        let with = |case: Case| (1..=self.seeds).map(move |n| Case { seed: case.seed.wrapping_add(n), ..case.clone() });
+        let with = |case: Case| (1..=self.seeds).map(move |n| case.with_seed(case.seed.wrapping_add(n)));
         self.pass.propose(case, context).into_iter().flat_map(with).collect()
     }
 }

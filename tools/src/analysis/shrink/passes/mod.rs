@@ -18,7 +18,7 @@ mod planted;
 pub(crate) mod preemptions;
 mod settings;
 mod times;
-mod work;
+pub(crate) mod work;
 
 use seedbed::Report;
 
@@ -40,11 +40,13 @@ pub(crate) trait Pass {
     fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case>;
 }
 
-/// The passes that come first. The later passes fit the case ever more closely to its seed, so
-/// that other seeds would no longer fail.
+/// The passes that come first. The later passes fit the case ever more closely to its seed, so that other seeds would
+/// no longer fail.
 pub(crate) fn opening() -> Vec<Box<dyn Pass>> {
-    let planted: Box<dyn Pass> = Box::new(planted::Planted);
-    std::iter::once(planted).chain(faults::passes()).chain([Box::new(afresh::Afresh) as Box<dyn Pass>]).collect()
+    let mut all: Vec<Box<dyn Pass>> = vec![Box::new(planted::Planted)];
+    all.extend(faults::passes());
+    all.push(Box::new(afresh::Afresh));
+    all
 }
 
 /// Passes that change the seed. They run when the current seed allows no further reduction.

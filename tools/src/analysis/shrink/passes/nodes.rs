@@ -1,4 +1,4 @@
-//! Fewer nodes: servers, clients, operators, groups.
+//! The passes that remove nodes of any role, together with the faults and workloads that need them.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +23,8 @@ impl Pass for Nodes {
     }
 }
 
-/// Removes a node with a lower number. The last node of the same role takes that number, and keeps its faults.
+/// Removes a node other than the last of its role. The last node takes the number of the removed one, and keeps its own
+/// faults.
 pub(crate) struct Renumber;
 
 impl Pass for Renumber {
@@ -61,7 +62,8 @@ fn smaller_clusters(case: &Case, entry: &Entry<'_>) -> Vec<(Case, Vec<NodeSpec>)
     all
 }
 
-/// The variants of a table with one lower number, also in its inner tables. `complete` has the defaults too.
+/// The variants of a table in which one number is lower, also in its inner tables. `complete` is the same table with
+/// its default values filled in.
 fn lowered(table: &Table, complete: &Table) -> Vec<Table> {
     let mut all = Vec::new();
     for (key, value) in complete {
@@ -72,12 +74,16 @@ fn lowered(table: &Table, complete: &Table) -> Vec<Table> {
             }
             _ => continue,
         };
-        all.extend(values.into_iter().map(|value| table.clone().into_iter().chain([(key.clone(), value)]).collect()));
+        for value in values {
+            let mut variant = table.clone();
+            variant.insert(key.clone(), value);
+            all.push(variant);
+        }
     }
     all
 }
 
-/// Lower numbers, the lowest first.
+/// The numbers to try in place of `count`, the lowest first.
 fn lower(count: i64) -> Vec<i64> {
     let mut all = vec![0, 1, 2, 3, count / 2, count - 1];
     all.retain(|fewer| (0..count).contains(fewer));

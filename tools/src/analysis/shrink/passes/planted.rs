@@ -1,4 +1,4 @@
-//! Fewer planted bugs.
+//! The pass that switches off planted bugs.
 
 use super::{Context, Pass};
 use crate::analysis::shrink::case::Case;

@@ -1,8 +1,11 @@
-//! Fewer preemptions of the threads of programs.
+//! The passes that remove preemptions of the threads of programs.
 //!
-//! The seed draws hundreds of them, and a race needs one or two. They are first written as a list, which gives the same
-//! run. Removing any of them shifts all that follows, so plain delta debugging often loses the race. But the race stays
-//! at its site, and recurs there under other schedules. So the passes look for the site before they look for the hit.
+//! A preemption is named by its *site*, which is an instruction or a system call, and its *hit*, which counts how often
+//! the node has reached that site. The seed draws hundreds of preemptions, and a race needs one or two.
+//!
+//! They are first written as a list, which gives the same run. Removing any of them shifts all that follows, so plain
+//! delta debugging often loses the race. But the race stays at its site, and recurs there under other schedules. So the
+//! passes look for the site before they look for the hit.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -36,9 +39,18 @@ const SHORT: usize = 32;
 
 /// The passes that look for the race itself. They take few runs, and either succeed or leave a long list.
 pub(crate) fn quick() -> Vec<Box<dyn Pass>> {
-    let mut all: Vec<Box<dyn Pass>> = vec![Box::new(Breakpoints), Box::new(List), Box::new(Prefix)];
-    all.extend([Box::new(Single) as Box<dyn Pass>, Box::new(EveryHit)]);
-    all.extend([Box::new(OneSite) as Box<dyn Pass>, Box::new(Afresh), Box::new(List), Box::new(Prefix)]);
+    let mut all: Vec<Box<dyn Pass>> = vec![
+        Box::new(Breakpoints),
+        Box::new(List),
+        Box::new(Prefix),
+        Box::new(Single),
+        Box::new(EveryHit),
+        Box::new(OneSite),
+        Box::new(Afresh),
+        // `EveryHit` and `Afresh` list many hits, of which some never occur or come after the race.
+        Box::new(List),
+        Box::new(Prefix),
+    ];
     all.extend(halvings(SHORT).map(|size| Box::new(IfShort(Sites { size })) as Box<dyn Pass>));
     all.extend(halvings(SHORT).map(|size| Box::new(IfShort(Chunks { size })) as Box<dyn Pass>));
     all.push(Box::new(OtherHit));
@@ -68,6 +80,12 @@ impl<P: Pass> Pass for IfShort<P> {
     }
 }
 
+/// The listed preemptions of a case. There are none if its seed still draws them.
+fn list_of(case: &Case) -> &[ListedPreemption] {
+    case.file.preemptions.as_deref().unwrap_or_default()
+}
+
+/// A copy of the case that lists these preemptions.
 fn with(case: &Case, preemptions: impl IntoIterator<Item = ListedPreemption>) -> Case {
     case.with(|file| file.preemptions = Some(preemptions.into_iter().collect()))
 }
@@ -93,11 +111,12 @@ impl Pass for Breakpoints {
         }
         let mut case = case.clone();
         case.file.run.insert("breakpoints".to_owned(), Value::Float(1.0));
-        (0..SEEDS).map(|n| Case { seed: case.seed.wrapping_add(n), ..case.clone() }).collect()
+        (0..SEEDS).map(|n| case.with_seed(case.seed.wrapping_add(n))).collect()
     }
 }
 
-/// Lists no preemption, or else all that the seed has drawn.
+/// Replaces drawn preemptions by a list: first by an empty one, and then by all that the seed has drawn. From an
+/// existing list, it removes the entries that have not occurred.
 struct List;
 
 impl Pass for List {
@@ -105,7 +124,7 @@ impl Pass for List {
         let drawn = &context.report.preemptions;
         match &case.file.preemptions {
             None if !drawn.is_empty() => vec![with(case, []), with(case, drawn.clone())],
-            // Those that have not happened can go without any effect on the run.
+            // Removing entries that have not occurred has no effect on the run.
             Some(listed) if drawn.len() < listed.len() => vec![with(case, drawn.clone())],
             _ => Vec::new(),
         }
@@ -118,7 +137,7 @@ struct Prefix;
 
 impl Pass for Prefix {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        let listed = case.file.preemptions.as_deref().unwrap_or_default();
+        let listed = list_of(case);
         let removed = (1..usize::BITS).map(|halvings| listed.len() >> halvings).take_while(|count| *count > 0);
         removed.map(|count| with(case, listed[..listed.len() - count].to_vec())).collect()
     }
@@ -129,7 +148,10 @@ struct Single;
 
 impl Pass for Single {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        let listed = case.file.preemptions.as_deref().filter(|listed| listed.len() > 1).unwrap_or_default();
+        let listed = list_of(case);
+        if listed.len() <= 1 {
+            return Vec::new();
+        }
         listed.iter().rev().take(2 * FEW).map(|preemption| with(case, [preemption.clone()])).collect()
     }
 }
@@ -141,8 +163,10 @@ struct OtherHit;
 impl Pass for OtherHit {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
         const HITS: u64 = 6;
-        let listed =
-            case.file.preemptions.as_deref().filter(|listed| (2..=FEW).contains(&listed.len())).unwrap_or_default();
+        let listed = list_of(case);
+        if !(2..=FEW).contains(&listed.len()) {
+            return Vec::new();
+        }
         let moved = |model: &ListedPreemption| {
             Vec::from_iter((1..=HITS).map(|hit| with(case, [ListedPreemption { hit, ..model.clone() }])))
         };
@@ -150,22 +174,24 @@ impl Pass for OtherHit {
     }
 }
 
-/// Holds the window of one site open at every hit, and drops the other sites. This prefers the site of the race itself
-/// to one that only causes it indirectly, where many preemptions are needed and none of them can be removed.
+/// Preempts one site for a long time at every hit near its last one, and drops the other sites. The site of the race
+/// itself then almost always fails. It is thus preferred to a site that causes the race only indirectly, where many
+/// preemptions are needed and none of them can be removed.
 struct EveryHit;
 
 impl Pass for EveryHit {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
         const MAX_SITES: usize = 48;
-        const LENGTH: u64 = 1_000_000;
-        let listed = case.file.preemptions.as_deref().filter(|listed| listed.len() > FEW).unwrap_or_default();
-        let sites = Some(sites(listed)).filter(|sites| sites.len() > 1).unwrap_or_default();
+        const LENGTH_NS: u64 = 1_000_000;
+        let listed = list_of(case);
+        if listed.len() <= FEW {
+            return Vec::new();
+        }
         let held_open = |last: &ListedPreemption| {
-            let preempt = |hit| ListedPreemption { hit, lasts: Time::from_nanos(LENGTH), ..last.clone() };
+            let preempt = |hit| ListedPreemption { hit, lasts: Time::from_nanos(LENGTH_NS), ..last.clone() };
             with(case, hits_around(last).map(preempt))
         };
-        let last_of = |site| listed.iter().rfind(|it| it.at == site);
-        sites.into_iter().take(MAX_SITES).filter_map(last_of).map(held_open).collect()
+        last_of_sites(listed, MAX_SITES).into_iter().map(held_open).collect()
     }
 }
 
@@ -174,9 +200,9 @@ struct OneSite;
 
 impl Pass for OneSite {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        let listed = case.file.preemptions.as_deref().unwrap_or_default();
+        let listed = list_of(case);
         let alone = |last: &ListedPreemption| with(case, listed.iter().filter(|it| it.at == last.at).cloned());
-        suspects(listed).into_iter().map(alone).collect()
+        last_of_sites(listed, SUSPECTS).into_iter().map(alone).collect()
     }
 }
 
@@ -185,15 +211,21 @@ struct Afresh;
 
 impl Pass for Afresh {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        let listed = case.file.preemptions.as_deref().filter(|listed| listed.len() > FEW).unwrap_or_default();
-        let (suspects, mut draws) = (suspects(listed), Sequence::of(Seed(case.seed)));
+        let listed = list_of(case);
+        if listed.len() <= FEW {
+            return Vec::new();
+        }
+        let suspects = last_of_sites(listed, SUSPECTS);
+        let mut draws = Sequence::of(Seed(case.seed));
         let trial = |n: usize| {
+            // The even trials keep half of the sites, and the odd ones keep from 1 to `FEW` sites in turn.
+            let size = if n.is_multiple_of(2) { suspects.len().div_ceil(2) } else { 1 + (n / 2) % FEW };
             // Each trial has fewer sites than the case, so the search ends.
-            let size = if n.is_multiple_of(2) { suspects.len().div_ceil(2) } else { 1 + n / 2 % FEW };
             let size = size.min(suspects.len() - 1);
             let mut chosen = suspects.clone();
             while chosen.len() > size {
-                chosen.swap_remove(draws.draw().below(chosen.len() as u64) as usize);
+                let dropped = draws.draw().below(chosen.len() as u64) as usize;
+                chosen.swap_remove(dropped);
             }
             let preemptions = Vec::from_iter(chosen.into_iter().flat_map(|last| around(last, &mut draws)));
             Case { seed: case.seed.wrapping_add(n as u64 / 8), ..with(case, preemptions) }
@@ -202,20 +234,28 @@ impl Pass for Afresh {
     }
 }
 
-/// The last preemption of each of the last sites. There are none unless the list has several sites.
-fn suspects(listed: &[ListedPreemption]) -> Vec<&ListedPreemption> {
-    let sites = Some(sites(listed)).filter(|sites| sites.len() > 1).unwrap_or_default();
-    sites.into_iter().take(SUSPECTS).filter_map(|site| listed.iter().rfind(|it| it.at == site)).collect()
+/// The last preemption of each of the last `count` sites. There are none unless the list has several sites.
+fn last_of_sites(listed: &[ListedPreemption], count: usize) -> Vec<&ListedPreemption> {
+    let sites = sites(listed);
+    if sites.len() <= 1 {
+        return Vec::new();
+    }
+    sites.into_iter().take(count).filter_map(|site| listed.iter().rfind(|it| it.at == site)).collect()
 }
 
-/// Half of the hits around that of a preemption. Their lengths vary, since the window of a race has an end too.
+/// Draws preemptions at about half of the hits around that of `model`. Their lengths vary, since a preemption can also
+/// be too long for a race.
 fn around(model: &ListedPreemption, draws: &mut Sequence) -> Vec<ListedPreemption> {
-    let preempt = |hit| {
-        let lengths = [model.lasts.nanos(), model.lasts.nanos(), 20_000, 1_000_000];
-        let length = lengths.get(draws.draw().below(2 * lengths.len() as u64) as usize)?;
-        Some(ListedPreemption { hit, lasts: Time::from_nanos(*length), ..model.clone() })
-    };
-    hits_around(model).filter_map(preempt).collect()
+    let lengths_ns = [model.lasts.nanos(), model.lasts.nanos(), 20_000, 1_000_000];
+    let mut preemptions = Vec::new();
+    for hit in hits_around(model) {
+        // One draw decides both whether to preempt and for how long: half of its values are beyond the list.
+        let drawn = draws.draw().below(2 * lengths_ns.len() as u64) as usize;
+        if let Some(&ns) = lengths_ns.get(drawn) {
+            preemptions.push(ListedPreemption { hit, lasts: Time::from_nanos(ns), ..model.clone() });
+        }
+    }
+    preemptions
 }
 
 fn hits_around(model: &ListedPreemption) -> Range<u64> {
@@ -229,7 +269,7 @@ struct Sites {
 
 impl Pass for Sites {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        let listed = case.file.preemptions.as_deref().unwrap_or_default();
+        let listed = list_of(case);
         let without = |sites: &[&str]| with(case, listed.iter().filter(|it| !sites.contains(&&*it.at)).cloned());
         let sites = sites(listed);
         if self.size < sites.len() { sites.rchunks(self.size).map(without).collect() } else { Vec::new() }
@@ -245,7 +285,10 @@ impl Pass for Chunks {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
         /// Each candidate is a copy of the list, and a search has only a few hundred runs.
         const MAX_CANDIDATES: usize = 128;
-        let listed = case.file.preemptions.as_deref().filter(|listed| self.size <= listed.len()).unwrap_or_default();
+        let listed = list_of(case);
+        if self.size > listed.len() {
+            return Vec::new();
+        }
         let without =
             |from: usize| with(case, listed[..from].iter().chain(listed.iter().skip(from + self.size)).cloned());
         (0..listed.len()).step_by(self.size).rev().take(MAX_CANDIDATES).map(without).collect()

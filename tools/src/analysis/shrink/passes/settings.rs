@@ -1,4 +1,4 @@
-//! Default settings, constant latency and the `fifo` schedule.
+//! The passes that reset settings to their defaults, make the latency constant, and choose the `fifo` schedule.
 
 use toml::{Table, Value};
 
@@ -20,7 +20,7 @@ impl Pass for Settings {
             }
         }
 
-        // A default may be more servers.
+        // A default must not bring back more nodes.
         let nodes = |case: &Case| nodes::of(case, context.entry).map_or(usize::MAX, |nodes| nodes.len());
         let before = nodes(case);
         all.retain(|simpler| nodes(simpler) <= before);
@@ -41,7 +41,8 @@ impl Pass for Settings {
     }
 }
 
-/// The table with only its pinned settings, and then with one setting less, in tables of parameters such as `raft` too.
+/// The variants of a table: first the one with only its pinned settings, and then those that lack one setting. In
+/// `[system]`, that can also be a setting of an inner table such as `raft`.
 fn simpler_tables(section: Section, table: &Table) -> Vec<Table> {
     let mut all = Vec::new();
     let mut pinned = table.clone();
@@ -71,7 +72,7 @@ fn without(table: &Table, key: &str) -> Table {
     table
 }
 
-/// Whether a setting is required, or was set by another pass.
+/// Whether a setting must not be reset, because it is required or another pass has set it.
 fn is_pinned(section: Section, key: &str, value: &Value) -> bool {
     match (section, key) {
         (Section::System, "name") | (Section::Run, "main" | "spin_loops") => true,

@@ -1,4 +1,4 @@
-//! Rounds times and numbers.
+//! The passes that make the remaining values easier to read: they round times and numbers, and shorten faults.
 
 use seedbed::Time;
 use seedbed::scenario::{Every, FaultEntry, When};
@@ -52,7 +52,8 @@ impl Key {
     }
 }
 
-/// Rounds times: all at once, then each. Leaves out `for`, so that a fault lasts to the end.
+/// Rounds the times of the faults, first all at once and then each alone. It also tries each fault without `for`, so
+/// that the fault lasts until the heal.
 pub(crate) struct Round;
 
 impl Pass for Round {
@@ -132,6 +133,7 @@ impl Pass for Numbers {
     }
 }
 
+/// A float rounded to one and to two significant digits, as far as that makes it shorter.
 fn rounded_floats(value: &Value) -> Vec<Value> {
     let Value::Float(number) = value else { return Vec::new() };
     let length = |number: f64| number.to_string().len();

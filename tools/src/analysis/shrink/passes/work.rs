@@ -1,13 +1,13 @@
-//! Fewer workloads and operations, and a shorter run.
+//! The passes that reduce the work of a run: they remove workloads, limit operations, and shorten the main phase.
 
-use seedbed::Time;
 use seedbed::scenario::RunTable;
+use seedbed::{Report, Time};
 use toml::Value;
 
 use super::{Context, Pass};
 use crate::analysis::shrink::case::Case;
 
-/// Leaves out single workloads. Where the system suggests others in their place, nothing would be simpler.
+/// Leaves out single workloads, unless the system would suggest others in their place, which is no simpler.
 pub(crate) struct Workloads;
 
 impl Pass for Workloads {
@@ -37,8 +37,7 @@ const OPERATIONS: [i64; 10] = [1, 2, 3, 5, 8, 12, 20, 35, 60, 100];
 impl Pass for Operations {
     fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
         let Ok(instance) = context.entry.system.instantiate(case.params()) else { return Vec::new() };
-        let is_op = |name: &str| ["ops_ok", "ops_failed", "ops_unknown"].contains(&name);
-        let made: u64 = context.report.counters.iter().filter(|(name, _)| is_op(name)).map(|(_, count)| count).sum();
+        let made = operations(context.report);
         let mut all = Vec::new();
         for (index, workload) in case.file.workloads.iter().enumerate() {
             let most = match workload.args.get("ops").and_then(Value::as_integer) {
@@ -58,6 +57,11 @@ impl Pass for Operations {
     }
 }
 
+/// The number of operations in a run, with any outcome.
+pub(crate) fn operations(report: &Report) -> u64 {
+    ["ops_ok", "ops_failed", "ops_unknown"].into_iter().filter_map(|name| report.counters.get(name)).sum()
+}
+
 /// Shortens the main phase, with and without scaling the times of the faults.
 pub(crate) struct MainPhase;
 
@@ -67,19 +71,19 @@ const LENGTHS: [u64; 9] = [100, 500, 1_000, 2_000, 3_000, 5_000, 8_000, 12_000, 
 impl Pass for MainPhase {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
         let given = case.file.run.get("main").and_then(|main| main.as_str()?.parse::<Time>().ok());
-        let now = given.unwrap_or(RunTable::default().main).nanos();
-        let shorter = LENGTHS.into_iter().map(|ms| ms * 1_000_000).filter(|ns| *ns < now);
+        let current = given.unwrap_or(RunTable::default().main).nanos();
+        let shorter = LENGTHS.into_iter().map(|ms| ms * 1_000_000).filter(|ns| *ns < current);
         let with = |ns: u64| {
-            let mut same = case.clone();
-            same.file.run.insert("main".to_owned(), Time::from_nanos(ns).to_string().into());
-            let mut earlier = same.clone();
-            for fault in &mut earlier.file.faults {
+            let mut unscaled = case.clone();
+            unscaled.file.run.insert("main".to_owned(), Time::from_nanos(ns).to_string().into());
+            let mut rescaled = unscaled.clone();
+            for fault in &mut rescaled.file.faults {
                 let Some(at) = fault.at.map(Time::nanos) else { continue };
-                let scaled = (u128::from(at) * u128::from(ns) / u128::from(now)) as u64;
+                let scaled = (u128::from(at) * u128::from(ns) / u128::from(current)) as u64;
                 // Whole milliseconds are precise enough for a guess.
                 fault.at = Some(Time::from_nanos(scaled / 1_000_000 * 1_000_000));
             }
-            if earlier == same { vec![same] } else { vec![same, earlier] }
+            if rescaled == unscaled { vec![unscaled] } else { vec![unscaled, rescaled] }
         };
         shorter.flat_map(with).collect()
     }
