@@ -376,6 +376,7 @@ fn a_mistake_in_a_template_is_found_without_a_run() {
         (with("", &PUT.replace(" }", ", each = '.' }")), "`each` has no effect here"),
         (with("", &format!("{PUT}\nwatch = {{ send = 'watch', ok = '.' }}")), "with `ok` and `each`"),
         (with("", &format!("{PUT}\nwatch = {{ send = '{{from}}', ok = '.', each = '.' }}")), "a group `revision`"),
+        (with("", &format!("{PUT}\nwatch = {{ http = 'GET http://server-0/', ok = '.', each = '.' }}")), "a URL"),
         (with("keys = 2", PUT) + "args.writes_per_key = 4\n", "`writes_per_key` has no effect here"),
         (with("history.level = '{levle}'", PUT), "unknown placeholder `levle`"),
         (lists("", "", &format!("put = {PUT}")), "expected the operation `get`"),
