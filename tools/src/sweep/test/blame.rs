@@ -1,4 +1,5 @@
-//! From the failing runs of a test to one report, which the user can replay from a scenario file.
+//! Turns the failing runs of a test into one report. It chooses the most convincing run, reduces it, writes its
+//! scenario file so that the user can replay it, and checks that it is reproducible.
 
 use std::path::Path;
 
@@ -22,16 +23,17 @@ const LONGEST_PREEMPTION: Time = Time::from_nanos(8 * MILLISECOND);
 /// The search for the shortest stall ends when its bounds differ by this fraction, or by a millisecond.
 const PRECISION_DIVISOR: u64 = 20;
 
-/// The failures of a test, or those that make one of its warnings.
+/// The report on a failure of a test, or on one of its warnings.
 pub(crate) struct Failed {
     /// The number of seeds that have failed.
     pub count: usize,
-    /// One of them, and the command that replays it.
+    /// The run of one of these seeds.
     pub report: Report,
+    /// The command that replays that run.
     pub replay: String,
     /// The variables that this command needs in its environment.
     pub variables: Vec<String>,
-    /// Whether the failure needs delayed loopback traffic.
+    /// Whether the failure has occurred only in runs whose TCP traffic over loopback was delayed and split.
     pub needs_link: bool,
     /// The shortest stall with which that seed fails, if it passes without one.
     pub shortest_stall: Option<Time>,
@@ -49,8 +51,9 @@ impl Failed {
 }
 
 impl<'a> Case<'a> {
-    /// The same case with the stall that a run has had, or without one. It repeats that run, given the seed.
-    pub(super) fn like(self, report: &Report) -> Case<'a> {
+    /// The same case with a fixed stall instead of a drawn one: [`STALL`] if the given run had a stall, and otherwise
+    /// none. With the seed of that run, it repeats the run.
+    pub(super) fn with_stall_of(self, report: &Report) -> Case<'a> {
         if has_stall(report) { Case { stall: Some(STALL), ..self } } else { self.without_stall() }
     }
 }
@@ -59,29 +62,34 @@ impl Trial<'_> {
     /// Reduces a case to the tests that its failure needs, and confirms a failure of these.
     pub(super) fn blame(&self, case: Case<'_>, mut failed: Vec<Report>, passes_on_host: bool) -> Result<TestStatus> {
         let count = failed.len();
-        // A failure without a stall is the more convincing one, and so is one on plain loopback.
+        // A failure without a stall is more convincing than one with a stall.
         if !failed.iter().all(has_stall) {
             failed.retain(|report| !has_stall(report));
         }
-        let case = case.like(&failed[0]);
+        let case = case.with_stall_of(&failed[0]);
+
+        // Whenever a subset of the tests still fails, its failing run replaces `failed`.
         let tests = culprits::find(case.tests, |tests| {
             let mut findings = Findings::default();
             let goes_on = |findings: &Findings| findings.failed.is_empty() && self.wants_more(findings);
             self.run_while(&self.task(Case { tests, ..case })?, self.seeds(), &mut findings, goes_on)?;
-            let found = findings.failed;
-            let fails = !found.is_empty();
-            if fails {
-                failed = found;
+            if findings.failed.is_empty() {
+                return Ok(false);
             }
-            Ok(fails)
+            failed = findings.failed;
+            Ok(true)
         })?;
         let reduced = Case { tests: &tests, ..case };
         let task = self.task(reduced)?;
-        let doubts = |report: &Report| (is_presumed_deadlock(report), has_link(&task, report));
-        let report = failed.into_iter().min_by_key(doubts).context("a seed has failed")?;
+
+        // Prefer a certain failure to a presumed deadlock, and then a run on plain loopback to one with delays.
+        let preference = |report: &Report| (is_presumed_deadlock(report), has_delayed_loopback(&task, report));
+        let report = failed.into_iter().min_by_key(preference).context("a seed has failed")?;
         let seed = report.seed;
-        // The search has stopped at the first failure, so it does not know the others.
-        let needs_link = tests == case.tests && has_link(&task, &report);
+        // The search for a subset stops at its first failing seed, so it cannot tell whether other seeds fail without
+        // the delays.
+        let needs_link = tests == case.tests && has_delayed_loopback(&task, &report);
+
         let Some(confirmed) = self.confirm(reduced, report, count)? else {
             return Ok(TestStatus::Unknown(format!("seed {seed}: {}", death::unconfirmed_hang().explanation)));
         };
@@ -92,7 +100,7 @@ impl Trial<'_> {
     /// The warning for the runs that have leaked goroutines, if there are any.
     pub(super) fn blame_leak(&self, case: Case<'_>, leaked: &[Report]) -> Result<Option<Failed>> {
         let Some(report) = leaked.iter().min_by_key(|report| has_stall(report)) else { return Ok(None) };
-        self.confirm(Case { extension: "leak.toml", ..case.like(report) }, report.clone(), leaked.len())
+        self.confirm(Case { extension: "leak.toml", ..case.with_stall_of(report) }, report.clone(), leaked.len())
     }
 
     /// The warning for the runs that fail only with their stalls, if there are any. It has the shortest stall with
@@ -101,33 +109,42 @@ impl Trial<'_> {
         let Some(mut report) = stalled.first().cloned() else { return Ok(None) };
         let lasting = |milliseconds| Time::from_nanos(milliseconds * MILLISECOND);
         let with = |milliseconds| Case { stall: Some(lasting(milliseconds)), extension: "stall.toml", ..case };
+
+        // Bisect between a length with which the seed passes and one with which it fails, both in milliseconds.
         let (mut passing, mut failing) = (0, STALL.nanos() / MILLISECOND);
         while failing - passing > (failing / PRECISION_DIVISOR).max(1) {
             // The geometric mean finds a short stall in as few runs as a long one.
             let middle = (passing * failing).isqrt().max(passing + 1);
             let tried = self.run_once(with(middle), report.seed)?;
             if has_failed(&tried) {
-                (failing, report) = (middle, tried);
+                failing = middle;
+                report = tried;
             } else {
                 passing = middle;
             }
         }
+
         let confirmed = self.confirm(with(failing), report, stalled.len())?;
         Ok(confirmed.map(|failed| Failed { shortest_stall: Some(lasting(failing)), ..failed }))
     }
 
-    /// Writes the scenario of a failure that so many seeds have had, and repeats its run in another process. Returns
+    /// Writes the scenario of a failure that `count` seeds have had, and repeats its run in another process. Returns
     /// `None` for a hang that does not repeat.
     fn confirm(&self, case: Case<'_>, report: Report, count: usize) -> Result<Option<Failed>> {
         let task = self.task(case)?;
         save(&task)?;
-        let (replay, is_hang) = (task.replay_line(report.seed), failure_of(&report).kind.is_hang());
+        let replay = task.replay_line(report.seed);
+
+        // A run that has ended its process has no digest to compare. A hang is repeated anyway, since it may have been
+        // only a long computation.
+        let is_hang = failure_of(&report).kind.is_hang();
         if is_hang || !death::is_death(&report) {
             let again = self.run_once(case, report.seed)?;
             if is_hang && again.violations().all(|again| !again.kind.is_hang()) {
                 return Ok(None);
             }
-            // The whole digest would differ, since the first scenario has drawn the stall that this one states.
+            // Only the world digests can be compared. The whole digest covers the draws, and the first scenario has
+            // drawn the stall, whereas this one fixes it.
             let repeats = again.world == report.world || death::is_cut_short(&again);
             let help = "it may use `rdrand` or `rdseed`, or a file that has changed";
             ensure!(repeats, "a test failed, but its run is not reproducible; {help}: {replay}");
@@ -153,7 +170,7 @@ pub(super) fn save(task: &Task<'_>) -> Result<()> {
 }
 
 /// Whether a run had TCP connections over a loopback interface with delays.
-fn has_link(task: &Task<'_>, report: &Report) -> bool {
+fn has_delayed_loopback(task: &Task<'_>, report: &Report) -> bool {
     let is_delayed = task.scenario.plan(report.seed).is_ok_and(|plan| plan.network.get_ref().delay_loopback);
     is_delayed && report.counters.contains_key("tcp.connections")
 }

@@ -15,9 +15,11 @@ use crate::base::supervisor;
 pub(crate) struct Cargo {
     /// The flags of `cargo test`, each as one word.
     pub flags: Vec<String>,
+    /// If there are any filters, only the tests whose names match one of them are run.
     pub filters: Vec<String>,
+    /// The values of `--skip`.
     pub skipped: Vec<String>,
-    /// Whether these match whole names only.
+    /// Whether `filters` and `skipped` match only whole names.
     pub is_exact: bool,
     pub ignored: Ignored,
 }
@@ -79,9 +81,12 @@ impl Framework for Cargo {
     }
 
     fn args(&self, tests: &[String]) -> Vec<String> {
-        // With more threads libtest waits with a timeout, which hides a deadlock for a minute.
-        let alone = if tests.len() == 1 { &["--test-threads=1", "--quiet"][..] } else { &[] };
-        let flags = [&["--exact", "--include-ignored", "--nocapture"], alone, &["--"]].concat();
+        let mut flags = vec!["--exact", "--include-ignored", "--nocapture"];
+        if tests.len() == 1 {
+            // With more threads libtest waits with a timeout, which hides a deadlock for a minute.
+            flags.extend(["--test-threads=1", "--quiet"]);
+        }
+        flags.push("--");
         flags.into_iter().map(str::to_owned).chain(tests.iter().cloned()).collect()
     }
 }

@@ -29,12 +29,17 @@ impl Framework for TestCommand {
         let program = find(&self.words[0], directory, &searched)?;
         check_loadable(&program)?;
         let name = self.words.iter().map(|word| text::quoted(word)).collect::<Vec<_>>().join(" ");
+
+        // The command sees the directories in PATH, its own installation, and the project.
         let project = directory.ancestors().find(|it| it.join(".git").exists() || it.join("go.mod").exists());
         let installed = [program.clone(), program.canonicalize()?].map(|file| installation(&file).to_owned());
-        // The commands of the distribution are visible in any case.
-        let own = searched.into_iter().chain(installed).chain(project.map(Path::to_owned)).filter(|it| {
-            it.is_absolute() && it.parent().is_some() && it.canonicalize().is_ok_and(|real| !real.starts_with("/usr"))
+        let candidates = searched.into_iter().chain(installed).chain(project.map(Path::to_owned));
+        let own = candidates.filter(|it| {
+            let is_below_root = it.is_absolute() && it.parent().is_some();
+            // Every test sees `/usr` anyway.
+            is_below_root && it.canonicalize().is_ok_and(|real| !real.starts_with("/usr"))
         });
+
         Ok(vec![Suite {
             name: program.file_name().unwrap_or_default().to_string_lossy().into_owned(),
             runner: Runner::Command,
@@ -66,7 +71,8 @@ fn find(command: &str, directory: &Path, searched: &[PathBuf]) -> Result<PathBuf
     })
 }
 
-/// Fails if a binary cannot run in the simulator. The shell that starts it would take it for a script.
+/// Fails if a binary cannot run in the simulator. Without this check, the shell that starts the binary would
+/// mistake it for a script.
 fn check_loadable(program: &Path) -> Result<()> {
     let mut magic = [0; 4];
     if File::open(program).and_then(|mut file| file.read_exact(&mut magic)).is_ok() && magic == *b"\x7fELF" {

@@ -2,13 +2,17 @@
 
 use anyhow::Result;
 
-/// Removes tests as long as the others still fail: first halves, and in the end single ones. The order is kept.
+/// Reduces a list of tests to those that a failure needs. `fail` returns whether a subset of the tests still fails.
+///
+/// As in delta debugging, chunks of tests are removed as long as the rest still fails: first halves, then ever smaller
+/// chunks, and finally single tests. The order of the tests is kept.
 ///
 /// # Errors
 ///
-/// Those of `fail`.
+/// If `fail` returns an error.
 pub(super) fn find(tests: &[String], mut fail: impl FnMut(&[String]) -> Result<bool>) -> Result<Vec<String>> {
-    let (mut tests, mut size) = (tests.to_vec(), tests.len());
+    let mut tests = tests.to_vec();
+    let mut size = tests.len();
     while size > 1 {
         size = size.min(tests.len()).div_ceil(2);
         let mut start = 0;

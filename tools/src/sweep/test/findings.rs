@@ -1,11 +1,13 @@
-//! What the runs of one test have shown so far.
+//! Classifies and counts the runs of one test. The [`Findings`] decide whether the test gets more seeds, and finally
+//! its status.
 
 use seedbed::{Failure, FailureKind, Outcome, Report};
 
 use super::suite::PATIENCE;
 use crate::exec::worker::death;
 
-/// The [`work`] of starting a run. With it, the smallest share still gives all default seeds to a trivial test.
+/// The [`work`] that is charged for starting a run. It is low enough that a trivial test gets all default seeds even
+/// with the smallest budget.
 const WORK_OF_START: u64 = 1_000;
 
 /// The runs of one test, by their results.
@@ -14,20 +16,23 @@ pub(super) struct Findings {
     pub runs: usize,
     /// The number of runs in which the test has passed, and has not just skipped itself.
     pub passed: usize,
-    /// Those among them that took far less work than a presumed deadlock.
+    /// The number of passing runs that took far less work than a presumed deadlock does.
     pub passed_quickly: usize,
+    /// The number of runs in which the test has skipped itself.
     pub skipped: usize,
+    /// The total virtual time of the runs.
     pub virtual_ns: u64,
+    /// The total [`work`] of the runs.
     pub work: u64,
-    /// Whether seeds were left out because of the work.
+    /// Whether some of the requested seeds were not run, for example because the budget of work was used up.
     pub is_cut: bool,
     /// The reports of the seeds that failed.
     pub failed: Vec<Report>,
-    /// Those of the seeds that passed, but leaked goroutines.
+    /// The reports of the seeds that passed, but leaked goroutines.
     pub leaked: Vec<Report>,
-    /// Those of the seeds that failed after a stall, and have not been repeated without it yet.
+    /// The reports of the seeds that failed after a stall, and have not been repeated without it yet.
     pub stalled: Vec<Report>,
-    /// Those of the seeds that failed after a stall, and passed without it.
+    /// The reports of the seeds that failed after a stall, and passed without it.
     pub need_stall: Vec<Report>,
     /// Whether a run has failed only at its limit of virtual time, which may take much work to reach.
     pub has_timed_out: bool,
@@ -85,14 +90,16 @@ impl Findings {
         self.has_died || self.unknown.is_some()
     }
 
-    /// Whether every run with a verdict has failed, each after a request that the simulator declined.
-    pub(super) fn has_excuse(&self) -> bool {
+    /// Whether the simulator may be to blame for the failures. That is so if every run with a verdict has failed, each
+    /// after a request that the simulator declined.
+    pub(super) fn may_be_unsupported(&self) -> bool {
         let all_failed = self.passed + self.skipped == 0 && !self.failed.is_empty();
         all_failed && self.failed.iter().all(|report| !report.declined.is_empty())
     }
 }
 
-/// A measure of the CPU time of a run that is the same on every host. It lacks computation, which nothing counts.
+/// A measure of the CPU time of a run that is the same on every host. It omits pure computation, which the simulator
+/// does not count.
 fn work(report: &Report) -> u64 {
     WORK_OF_START + report.events + report.breakpoint_hits
 }
@@ -117,7 +124,8 @@ pub(super) fn has_stall(report: &Report) -> bool {
     report.counters.contains_key("cpu.threads_stalled")
 }
 
-/// Whether a run may have been called a deadlock only because it has run out of patience.
+/// Whether a run may have been reported as a deadlock only because the test stayed blocked for [`PATIENCE`] while other
+/// threads ran. Such a test may just be waiting for a long job.
 pub(super) fn is_presumed_deadlock(report: &Report) -> bool {
     report.failure.as_ref().is_some_and(|failure| failure.kind.is_deadlock()) && work(report) >= PATIENCE
 }

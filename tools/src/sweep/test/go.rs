@@ -83,8 +83,12 @@ impl Framework for Go {
             "-test.paniconexit0".to_owned(),
             format!("-test.timeout={}s", self.timeout.as_secs_f64()),
         ];
-        // Whole tests are skipped here, so that this also works before Go 1.20, which has introduced the flag.
-        args.extend(self.skip.iter().filter(|skip| skip.has_subtests()).map(|skip| format!("-test.skip={skip}")));
+        // `selects` has already left out whole tests, so the flag is needed only for subtests. It exists since Go 1.20.
+        if let Some(skip) = &self.skip
+            && skip.has_subtests()
+        {
+            args.push(format!("-test.skip={skip}"));
+        }
         args.extend(self.test_args.iter().cloned());
         args
     }

@@ -15,8 +15,9 @@ pub(crate) struct Pattern {
 
 #[derive(Clone, Debug)]
 struct Alternative {
+    /// The expression for the name of the top-level test.
     test: Regex,
-    /// The rest, from its first `/` on.
+    /// The rest of the alternative, from its first `/` on.
     subtests: String,
 }
 
@@ -70,7 +71,10 @@ impl fmt::Display for Pattern {
 
 /// Splits a regular expression at each separator that is not escaped, and in no group or class.
 fn split(text: &str, separator: char) -> Vec<&str> {
-    let (mut classes, mut groups, mut is_escaped) = (0_usize, 0, false);
+    // The numbers of open character classes and groups.
+    let mut classes = 0_usize;
+    let mut groups = 0;
+    let mut is_escaped = false;
     let separates = |c: char| {
         match c {
             _ if is_escaped => is_escaped = false,

@@ -1,4 +1,5 @@
-//! Existing tests. Each is a scenario of the built-in system `test`.
+//! The sweep of `dst test`, which runs a project's existing tests with many seeds. Each test becomes a scenario of the
+//! built-in system `test`.
 //!
 //! | module | contents |
 //! |---|---|

@@ -19,7 +19,8 @@ use crate::base::supervisor;
 /// The length of the stall that a third of the seeds draw. A loaded CI machine suspends a thread for that long.
 pub(super) const STALL: Time = Time::from_nanos(1_000_000_000);
 
-/// The work for which a test may at first stay blocked beside running threads: nearly a second of CPU time.
+/// The work for which a test may stay blocked while other threads run, before it is presumed to be deadlocked. Work is
+/// counted in events and hits of breakpoints, and this much takes nearly a second of CPU time.
 pub(super) const PATIENCE: u64 = 200_000;
 
 /// The directories of the host that a test sees, beside its own.
@@ -38,7 +39,7 @@ pub(crate) trait Framework {
     fn args(&self, tests: &[String]) -> Vec<String>;
 }
 
-/// What holds for all tests of a command.
+/// The settings that all tests of one `dst test` command share.
 pub(crate) struct Settings {
     /// The working directory of the command.
     pub directory: PathBuf,
@@ -48,7 +49,7 @@ pub(crate) struct Settings {
     pub secret_env: BTreeMap<String, String>,
     /// The virtual time that a run may take.
     pub time_limit: Duration,
-    /// Whether some seeds make loopback a link.
+    /// Whether some seeds delay and split the traffic on the loopback interface. `--plain-loopback` disables this.
     pub varies_loopback: bool,
 }
 
@@ -115,8 +116,16 @@ impl<'a> Case<'a> {
         suite: &'a Suite,
         tests: &'a [String],
     ) -> Case<'a> {
-        let (spin_loops, patience) = (&[], Some(PATIENCE));
-        Case { framework, settings, suite, tests, spin_loops, patience, stall: None, extension: "toml" }
+        Case {
+            framework,
+            settings,
+            suite,
+            tests,
+            spin_loops: &[],
+            patience: Some(PATIENCE),
+            stall: None,
+            extension: "toml",
+        }
     }
 
     /// The same case without a stall. With each seed, its run is the same up to the moment of that stall.
@@ -140,7 +149,8 @@ impl<'a> Case<'a> {
         env.filter(|(name, _)| !self.settings.secret_env.contains_key(*name)).collect()
     }
 
-    /// Whether it passes on the host; `None` if it does not end within this much real time.
+    /// Runs the case on the host, and returns whether it passes. Returns `None` if it takes more than `limit` of real
+    /// time.
     ///
     /// # Errors
     ///
@@ -151,6 +161,7 @@ impl<'a> Case<'a> {
         let mut output = tempfile::tempfile()?;
         command.current_dir(&self.suite.directory).stdin(Stdio::null());
         command.stdout(output.try_clone()?).stderr(output.try_clone()?);
+
         let began = Instant::now();
         let mut child = command.spawn().with_context(|| format!("cannot start `{}`", executable.display()))?;
         while child.try_wait()?.is_none() && began.elapsed() < limit {
@@ -158,19 +169,23 @@ impl<'a> Case<'a> {
         }
         let status = child.try_wait()?;
         supervisor::end(&mut child)?;
+
         output.rewind()?;
         let lines = BufReader::new(output).split(b'\n').map_while(Result::ok);
         let lines = lines.map(|line| String::from_utf8_lossy(&line).into_owned());
-        Ok(status.map(|status| status.code().is_some_and(|code| self.suite.runner.passes(self.tests, lines, code))))
+        let Some(status) = status else { return Ok(None) };
+        // A process that was killed by a signal has no exit code, and has failed.
+        let passes = status.code().is_some_and(|code| self.suite.runner.passes(self.tests, lines, code));
+        Ok(Some(passes))
     }
 
-    /// Its scenario. That has a path, but no file is written.
+    /// Generates the scenario of the case. The scenario has a path, but no file is written here.
     ///
     /// # Errors
     ///
-    /// If the time limit is none that a scenario can have.
+    /// If the time limit is not valid in a scenario.
     pub(crate) fn scenario(&self) -> Result<Scenario> {
-        // None of what the seeds vary is a fault: a correct test meets all of it on a busy host.
+        // The seeds inject no faults. They vary only what a test may also encounter on a busy host.
         let disk = toml! { write = { one_of = [{ constant = "0ns" }, { uniform = ["1us", "100us"] }] } };
         let mut network = toml! {
             order = "fifo"
@@ -223,9 +238,10 @@ impl<'a> Case<'a> {
             event_budget = 1_000_000_000
         };
 
-        // Cargo's tests have counted atomics, which are cheaper. The others get all breakpoints, since a loop that
-        // takes a lock must not hang with some seeds. Loads and stores draw preemptions away from the locks, so some
-        // seeds go without them, and more so in Go, which has a race detector for most of those bugs.
+        // Cargo's tests are built with counted atomics, which are cheaper than breakpoints. The others get a breakpoint
+        // at every atomic instruction, since a loop that takes a lock must not hang with some seeds. Breakpoints at
+        // loads and stores divert preemptions from the locks, so some seeds have none. Go has more such seeds, because
+        // its race detector finds most of the bugs that these breakpoints would.
         run.extend(match self.suite.runner {
             Runner::Cargo => Table::new(),
             Runner::Go => toml! {
@@ -249,7 +265,8 @@ impl<'a> Case<'a> {
         run
     }
 
-    /// The path of the scenario, which a shell takes without quotes. A module of Rust is a directory.
+    /// The path of the scenario file. Punctuation in the test's name is replaced, so that a shell needs no quotes, and
+    /// each Rust module in the name becomes a directory.
     fn path(&self) -> PathBuf {
         let plain = |part: &str| {
             let words = part.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| !word.is_empty());

@@ -1,4 +1,13 @@
-//! The runs of one test, and its status.
+//! Runs one test with many seeds, and decides its status.
+//!
+//! A single run often cannot tell a bug from something harmless, so some results lead to further runs:
+//!
+//! - After a hang in a spin loop, the seeds are repeated with a breakpoint in that loop.
+//! - A presumed deadlock is repeated with a higher limit, since the test may only be waiting for a long job.
+//! - A failure after a stall is repeated without the stall. If the seed then passes, the failure is normally a warning.
+//! - If no seed passes, the test is run on the host, since it may need something that is not simulated.
+//!
+//! Budgets are counted in *work*, a measure of CPU time that is the same on every host (see `findings`).
 
 use std::ops::{ControlFlow, Range, RangeInclusive};
 use std::path::PathBuf;
@@ -25,14 +34,16 @@ use crate::exec::worker::{self, Run};
 /// The default number of seeds.
 const SEEDS: u64 = 100;
 
-/// By default the tests of a suite share this much work, after which they get no further seed. The share of each
-/// lies within the bounds. A unit takes about 4 µs of CPU time, so these are some 20 s, and 0.8 to 10 s.
+/// Without `--seeds`, the tests of a suite share this much work. A test gets no further seed once it has used its
+/// share. A unit of work takes about 4 µs of CPU time, so this is about 20 s.
 const WORK_OF_SUITE: u64 = 5_000_000;
+/// The bounds on the share of one test, which correspond to 0.8 s and 10 s.
 const WORK_OF_TEST: RangeInclusive<u64> = 200_000..=2_500_000;
 
-/// The runs that must fail before a declined request may excuse them. A bug that four seeds in five find then goes
-/// unrecognised once in a hundred times. Once a test has used up its work, the lower number suffices.
-const RUNS_FOR_EXCUSE: RangeInclusive<usize> = 5..=20;
+/// The number of runs that must all fail before a request that the simulator declined is accepted as their cause. With
+/// the upper number, a real bug that fails four seeds in five is misjudged once in a hundred times. Once a test has
+/// used up its work, the lower number suffices.
+const RUNS_FOR_UNSUPPORTED: RangeInclusive<usize> = 5..=20;
 
 /// After this much real time, the user is told why a test takes long.
 const SLOW: Duration = Duration::from_secs(30);
@@ -62,7 +73,8 @@ pub(crate) enum TestStatus {
 pub(crate) struct Tried {
     pub name: String,
     pub status: TestStatus,
-    /// The leak and the failure after a stall, as far as a test that has not failed has them.
+    /// The warnings for a failure that needs a stall, and for leaked goroutines. They are not investigated if the test
+    /// has an ordinary failure.
     pub warnings: Vec<Failed>,
     /// The number of seeds that were run, and the sum of their virtual times in nanoseconds.
     pub runs: usize,
@@ -94,7 +106,8 @@ impl Tried {
 pub(crate) struct Trial<'a> {
     pub registry: &'a Registry<'a>,
     pub batch: &'a Batch,
-    /// Without them, a test has [`SEEDS`] as far as its share of [`WORK_OF_SUITE`] lasts.
+    /// The value of `--seeds`. Without it, a test gets up to [`SEEDS`] seeds, until its share of [`WORK_OF_SUITE`] is
+    /// used up.
     pub seeds: Option<Range<u64>>,
     pub wants_output: bool,
     /// Whether a warning fails its test.
@@ -104,7 +117,7 @@ pub(crate) struct Trial<'a> {
 }
 
 impl<'a> Trial<'a> {
-    /// The same trial for each of so many cases.
+    /// The same trial, with the work of a suite divided among `cases` cases.
     pub(crate) fn shared_by(&self, cases: usize) -> Trial<'a> {
         Trial { seeds: self.seeds.clone(), cases, ..*self }
     }
@@ -117,6 +130,7 @@ impl<'a> Trial<'a> {
     pub(crate) fn run(&self, case: Case<'_>) -> Result<Tried> {
         executable(&self.task(case)?)?;
         output::prepare_directory(&case.suite.scenarios)?;
+
         let began = Instant::now();
         let (spin_loops, mut findings) = self.run_through_spin_loops(case)?;
         let mut case = Case { spin_loops: &spin_loops, ..case };
@@ -124,12 +138,13 @@ impl<'a> Trial<'a> {
             case.patience = None;
             findings = self.run_seeds(case)?;
         }
+
         let Findings { runs, virtual_ns, is_cut, .. } = findings;
         let (status, warnings) = self.decide(case, findings)?;
         let shows_output = self.wants_output && matches!(status, TestStatus::Passed | TestStatus::Ignored);
-        let output = shows_output.then(|| output(&self.task(case.without_stall())?, self.seeds().start));
-        let (name, output) = (case.name(), output.transpose()?.unwrap_or_default());
-        Ok(Tried { name, status, warnings, runs, virtual_ns, took: began.elapsed(), is_cut, output })
+        let output =
+            if shows_output { output(&self.task(case.without_stall())?, self.seeds().start)? } else { String::new() };
+        Ok(Tried { name: case.name(), status, warnings, runs, virtual_ns, took: began.elapsed(), is_cut, output })
     }
 
     /// Repeats a presumed deadlock with more patience, and returns whether it then ends in another way.
@@ -137,10 +152,11 @@ impl<'a> Trial<'a> {
         let Some(presumed) = findings.failed.iter().find(|report| is_presumed_deadlock(report)) else {
             return Ok(false);
         };
-        // Beside a fast ticker, a run without a limit takes the whole of `--timeout`. That is needless if the test
-        // usually passes with a small part of the work.
-        let patience = (2 * findings.passed_quickly > findings.passed).then_some(8 * PATIENCE);
-        let again = self.run_once(Case { patience, ..case }.like(presumed), presumed.seed)?;
+        // If another thread runs a fast ticker, a deadlocked run without a limit takes the whole of `--timeout`. So the
+        // limit is only raised, and not removed, if the test usually passes with a small part of the work.
+        let usually_passes_quickly = 2 * findings.passed_quickly > findings.passed;
+        let patience = usually_passes_quickly.then_some(8 * PATIENCE);
+        let again = self.run_once(Case { patience, ..case }.with_stall_of(presumed), presumed.seed)?;
         let is_stuck = |kind: &FailureKind| kind.is_deadlock() || kind.is_liveness() || kind.is_limit();
         Ok(!again.failure.is_some_and(|failure| is_stuck(&failure.kind)))
     }
@@ -155,7 +171,8 @@ impl<'a> Trial<'a> {
     /// breakpoint in that loop. Returns the loops that the findings were made with.
     fn run_through_spin_loops(&self, case: Case<'_>) -> Result<(Vec<String>, Findings)> {
         let run = |spin_loops: &[String]| self.run_seeds(Case { spin_loops, ..case });
-        let (mut loops, mut findings) = (Vec::new(), run(&[])?);
+        let mut loops = Vec::new();
+        let mut findings = run(&[])?;
         while let Some(site) = findings.failed.last().and_then(|report| spin_loop(failure_of(report)))
             && loops.len() < MAX_SPIN_LOOPS
         {
@@ -165,7 +182,8 @@ impl<'a> Trial<'a> {
             if again.unknown.is_some() {
                 break;
             }
-            (loops, findings) = (more, again);
+            loops = more;
+            findings = again;
         }
         Ok((loops, findings))
     }
@@ -191,7 +209,7 @@ impl<'a> Trial<'a> {
         let is_affordable = findings.work < self.budget();
         if findings.has_timed_out {
             // The test has failed. What remains to be seen is whether any seed passes.
-            findings.passed == 0 && findings.runs < *RUNS_FOR_EXCUSE.end() && is_affordable
+            findings.passed == 0 && findings.runs < *RUNS_FOR_UNSUPPORTED.end() && is_affordable
         } else if findings.passed == 0 && findings.failed.iter().any(is_presumed_deadlock) {
             findings.runs < RUNS_FOR_PRESUMPTION
         } else {
@@ -199,22 +217,27 @@ impl<'a> Trial<'a> {
         }
     }
 
-    /// Whether a seed is to be run in search of one that refutes an excuse, even if that seed was not requested.
-    fn doubts_excuse(&self, findings: &Findings) -> bool {
-        let needed = if findings.work < self.budget() { RUNS_FOR_EXCUSE.end() } else { RUNS_FOR_EXCUSE.start() };
-        findings.has_excuse() && findings.runs < *needed
+    /// Whether all runs so far have failed after declined requests, but are too few to blame these requests. Another
+    /// seed is then run, even if it was not requested.
+    fn needs_more_evidence(&self, findings: &Findings) -> bool {
+        let needed =
+            if findings.work < self.budget() { RUNS_FOR_UNSUPPORTED.end() } else { RUNS_FOR_UNSUPPORTED.start() };
+        findings.may_be_unsupported() && findings.runs < *needed
     }
 
     /// Runs the seeds of a case, as far as they are needed.
     fn run_seeds(&self, case: Case<'_>) -> Result<Findings> {
-        let (mut findings, seeds, task) = (Findings::default(), self.seeds(), &self.task(case)?);
+        let seeds = self.seeds();
+        let task = &self.task(case)?;
+        let mut findings = Findings::default();
         self.run_while(task, seeds.clone(), &mut findings, |findings| self.wants_more(findings))?;
         self.repeat_without_stalls(case, &mut findings)?;
         let next = seeds.start + findings.runs as u64;
         findings.is_cut = next < seeds.end;
-        let further = next..next.saturating_add(*RUNS_FOR_EXCUSE.end() as u64);
+
+        let further = next..next.saturating_add(*RUNS_FOR_UNSUPPORTED.end() as u64);
         let unstalled = &self.task(case.without_stall())?;
-        self.run_while(unstalled, further, &mut findings, |findings| self.doubts_excuse(findings))?;
+        self.run_while(unstalled, further, &mut findings, |findings| self.needs_more_evidence(findings))?;
         Ok(findings)
     }
 
@@ -232,7 +255,7 @@ impl<'a> Trial<'a> {
         })
     }
 
-    /// Adds the runs of some seeds to the findings, in order and as long as a condition holds. The number of runs so
+    /// Adds the runs of some seeds to the findings, in order and as long as a condition holds. The number of runs thus
     /// depends neither on the number of jobs nor on the speed of the host.
     pub(super) fn run_while(
         &self,
@@ -246,14 +269,16 @@ impl<'a> Trial<'a> {
             return Ok(());
         }
         let runs: Vec<Run> = seeds.map(|seed| Run { scenario: 0, seed }).collect();
-        let mut unnoted_since = self.seeds.is_none().then(Instant::now);
+        let began = Instant::now();
+        // The note on a slow test is printed at most once, and only if the user has not chosen the seeds.
+        let mut may_print_note = self.seeds.is_none();
         self.batch.run(slice::from_ref(task), &runs, |_, report| {
             findings.add(*report.expect("the scenario is valid"));
-            if unnoted_since.take_if(|since| since.elapsed() > SLOW).is_some() {
-                let (runs, seconds) = (text::count(findings.runs as u64, "seed"), SLOW.as_secs());
-                self.batch
-                    .observer
-                    .say(&format!("note: a test took over {seconds}s for {runs}; --seeds sets a limit\n"));
+            if may_print_note && began.elapsed() > SLOW {
+                may_print_note = false;
+                let runs = text::count(findings.runs as u64, "seed");
+                let note = format!("note: a test took over {}s for {runs}; --seeds sets a limit\n", SLOW.as_secs());
+                self.batch.observer.say(&note);
             }
             if goes_on(findings) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })
@@ -264,45 +289,62 @@ impl<'a> Trial<'a> {
         if !findings.failed.is_empty() {
             return Ok((self.judge_failures(case, findings)?, Vec::new()));
         }
-        let mut warnings = Vec::from_iter(self.blame_stall(case, &findings.need_stall)?);
-        warnings.extend(self.blame_leak(case, &findings.leaked)?);
+
+        let stall = self.blame_stall(case, &findings.need_stall)?;
+        let leak = self.blame_leak(case, &findings.leaked)?;
+        let mut warnings: Vec<Failed> = stall.into_iter().chain(leak).collect();
         if warnings.first().is_some_and(|first| self.is_strict || first.needs_only_a_preemption()) {
-            return Ok((TestStatus::Failed(Box::new(warnings.remove(0))), warnings));
+            let failure = warnings.remove(0);
+            return Ok((TestStatus::Failed(Box::new(failure)), warnings));
         }
-        let status = if findings.passed > 0 { TestStatus::Passed } else { TestStatus::Ignored };
-        Ok((findings.unknown.map_or(status, TestStatus::Unknown), warnings))
+
+        let status = match findings.unknown {
+            Some(why) => TestStatus::Unknown(why),
+            None if findings.passed > 0 => TestStatus::Passed,
+            None => TestStatus::Ignored,
+        };
+        Ok((status, warnings))
     }
 
     /// The status of a test of which some seeds have failed.
     fn judge_failures(&self, case: Case<'_>, findings: Findings) -> Result<TestStatus> {
-        let has_excuse = findings.has_excuse();
+        let may_be_unsupported = findings.may_be_unsupported();
         let Findings { passed, failed, .. } = findings;
         let first = &failed[0];
-        let task = &self.task(case.like(first))?;
+        let task = &self.task(case.with_stall_of(first))?;
         if matches!(failure_of(first).kind, FailureKind::Program { how: ProgramFailure::CannotLoad, .. }) {
             return Err(BadInput::error(
                 &failure_of(first).explanation,
                 "see \"Supported software\" in the Seedbed book",
             ));
         }
-        // If no seed has passed, only a run on the host can tell a bug from a shortcoming of the simulator.
+
+        // If no seed has passed, only a run on the host can tell a bug from a shortcoming of the simulator. That run is
+        // omitted if a sanitizer has seen the bug itself, since the host might miss it, and if the test has helpers,
+        // which are in place only in the simulator.
+        let runs_on_host =
+            passed == 0 && !failure_of(first).kind.is_sanitizer_report() && case.suite.helpers.is_empty();
         let is_deadlocked = failed.iter().all(|report| failure_of(report).kind.is_deadlock());
         let limit = self.batch.limits.run_time().min(if is_deadlocked { DEADLOCK_ON_HOST } else { Duration::MAX });
-        let mut on_host = Some(false);
-        // A sanitizer has seen the bug itself, which the host might miss. Helpers are in place only in the simulator.
-        if passed == 0 && !failure_of(first).kind.is_sanitizer_report() && case.suite.helpers.is_empty() {
+        // This is `None` if the run on the host has timed out. Omitting that run has the same effect as its failure.
+        let passes_on_host = if runs_on_host {
             self.batch.observer.say(&format!("no seed passed, so `{}` is run once on the host\n", case.name()));
-            on_host = case.passes_on_host(&executable(task)?, limit)?;
-        }
-        if on_host == Some(true) && case.patience.is_some() && failed.iter().all(is_presumed_deadlock) {
+            case.passes_on_host(&executable(task)?, limit)?
+        } else {
+            Some(false)
+        };
+
+        if passes_on_host == Some(true) && case.patience.is_some() && failed.iter().all(is_presumed_deadlock) {
             let why = "it did not end within --timeout, although it passes on the host; raise that limit";
             return Ok(TestStatus::Unknown(format!("seed {}: {why}", first.seed)));
         }
-        if !has_excuse || on_host == Some(false) {
-            return self.blame(case, failed, on_host == Some(true));
+        if !may_be_unsupported || passes_on_host == Some(false) {
+            return self.blame(case, failed, passes_on_host == Some(true));
         }
+
+        // Every seed has failed after a declined request, and the test does not fail on the host.
         save(task)?;
-        let host = match on_host {
+        let host = match passes_on_host {
             Some(_) => "passed".to_owned(),
             None => format!("did not finish within {}", humantime::format_duration(limit)),
         };
@@ -316,7 +358,7 @@ impl<'a> Trial<'a> {
 }
 
 /// Builds the executable of a test and its helpers, unless this process has done so, and returns the path of the
-/// former.
+/// test's executable.
 fn executable(task: &Task<'_>) -> Result<PathBuf> {
     let built: Result<Vec<PathBuf>, _> =
         task.system.description().executables.iter().map(Executable::prepare).collect();
@@ -337,7 +379,8 @@ fn spin_loop(failure: &Failure) -> Option<String> {
     }
 }
 
-/// What a test prints with a seed. The run has passed in a worker, so this process survives it.
+/// What a test prints with a seed. The run is made in this process, which is safe because it has already passed in a
+/// worker.
 fn output(task: &Task<'_>, seed: u64) -> Result<String> {
     let (sender, lines) = mpsc::channel();
     let keep = move |record: Record| {
