@@ -1,4 +1,8 @@
-//! The state of each bug. A bug is a system and a signature, since only these stay the same in later commits.
+//! Derives the state of each bug (new, ongoing, fixed or back) from the records of all commits.
+//!
+//! A bug is identified by its system and its signature, since only these stay the same in later commits. Its current
+//! *episode* reaches from its first sighting, or from its last return after a fix, to its last sighting. The seeds of
+//! that episode give the rate of the bug, and those of later commits are the evidence that it is fixed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -31,17 +35,17 @@ pub(crate) struct Bug {
     pub state: State,
     /// The first commit that showed it.
     pub first_commit: CommitId,
-    /// The last one, which `replay` is for.
+    /// The last commit that showed it. `replay` applies to this commit.
     pub last_commit: CommitId,
     /// The commit at which it last came back.
     pub back_commit: Option<CommitId>,
-    /// The distinct seeds that showed it, from its first commit or its return to its last commit.
+    /// The number of distinct seeds that showed it in its current episode.
     pub failed_seeds: u64,
-    /// Those that could have shown it then, in `scenarios`.
+    /// The number of distinct seeds of `scenarios` that could have shown it in that episode.
     pub seeds: u64,
-    /// The quotient of these two.
+    /// `failed_seeds` divided by `seeds`.
     pub rate: f64,
-    /// The scenarios that showed it then.
+    /// The scenarios that showed it in that episode.
     pub scenarios: Vec<String>,
     /// As in the last [`Sighting`].
     pub replay: Option<String>,
@@ -75,7 +79,7 @@ pub(crate) struct Absence {
     pub missing_seeds: u64,
     /// The commit at which the evidence was enough.
     pub fixed_commit: Option<CommitId>,
-    /// Its scenarios that were edited before then. The edit may hide the bug.
+    /// The bug's scenarios that were edited after its last sighting, up to `fixed_commit`. An edit may hide the bug.
     pub edited: Vec<String>,
     /// Why the last commit has added no evidence, although some is missing.
     pub obstacle: Option<Obstacle>,
@@ -108,19 +112,24 @@ pub(crate) fn all(commits: &[Commit]) -> Vec<Bug> {
     bugs
 }
 
-/// `sightings` are in the order of their commits.
+/// Derives the state of one bug. Its `sightings` each have the index of their commit, and are sorted by it.
 fn bug(commits: &[Commit], (system, signature): (&str, &str), sightings: &[(usize, &Sighting)]) -> Bug {
     let paths = sightings.iter().flat_map(|(_, sighting)| sighting.scenarios.keys().map(String::as_str));
     let paths: BTreeSet<&str> = paths.collect();
     let all: Vec<Track<'_>> = paths.into_iter().map(|path| Track::new(commits, system, signature, path)).collect();
-    let (first, (last, sighting)) = (sightings[0].0, sightings[sightings.len() - 1]);
+    let (first, _) = sightings[0];
+    let (last, sighting) = sightings[sightings.len() - 1];
+
+    // A new episode begins wherever the commits between two sightings were enough to call the bug fixed.
     let mut since = first;
     for pair in sightings.windows(2) {
-        let (seen, again) = (pair[0].0, pair[1].0);
+        let (seen, _) = pair[0];
+        let (again, _) = pair[1];
         if again > seen + 1 && evidence::is_fixed(&Episode::new(&all, since..seen + 1).trials(again)) {
             since = again;
         }
     }
+
     let episode = Episode::new(&all, since..last + 1);
     let absence = (last + 1 < commits.len()).then(|| episode.absence(commits));
     let state = match &absence {
@@ -129,11 +138,15 @@ fn bug(commits: &[Commit], (system, signature): (&str, &str), sightings: &[(usiz
         None if since == last => State::Back,
         _ => State::Ongoing,
     };
+
     let trials = episode.trials(last + 1);
     let failed_seeds = trials.iter().map(|trial| trial.before.failed).sum();
     let seeds = trials.iter().map(|trial| trial.before.tried).sum();
     let mut marks = vec![Mark::Untested; commits.len()];
-    all.iter().flat_map(|track| &track.swept).for_each(|swept| marks[swept.at] = marks[swept.at].max(swept.mark()));
+    for swept in all.iter().flat_map(|track| &track.swept) {
+        marks[swept.at] = marks[swept.at].max(swept.mark());
+    }
+
     Bug {
         system: system.to_owned(),
         signature: signature.to_owned(),
@@ -155,15 +168,18 @@ fn bug(commits: &[Commit], (system, signature): (&str, &str), sightings: &[(usiz
 /// All sweeps of one scenario, as far as they concern one bug.
 struct Track<'a> {
     path: &'a str,
+    /// Whether the scenario had only a single, fixed run in every sweep.
     is_frozen: bool,
     /// Sorted by their first seed.
     swept: Vec<Swept>,
 }
 
+/// One sweep of one scenario.
 struct Swept {
     /// The index of the commit.
     at: usize,
     sample: Sample,
+    /// The hash of the scenario's text in this sweep.
     hash: u32,
 }
 
@@ -184,6 +200,8 @@ impl<'a> Track<'a> {
             for (sweep, system) in commit.of(system) {
                 let Some(scenario) = system.scenarios.get(path) else { continue };
                 let failed = system.bugs.get(signature).and_then(|bug| bug.scenarios.get(path)).copied().unwrap_or(0);
+                // The absence of the bug proves nothing if the sweep has also missed a canary, if the scenario accepts
+                // this failure, or if it has occurred only after other failures.
                 let is_hidden = sweep.missed_canaries().next().is_some()
                     || scenario.accepted.iter().any(|name| seedbed::Failure::signature_matches(signature, name))
                     || system.only_later.iter().any(|later| later == signature);
@@ -202,7 +220,7 @@ impl<'a> Track<'a> {
         self.swept.iter().filter(move |swept| commits.start <= swept.at && swept.at < commits.end)
     }
 
-    /// Those with a run that could have shown the bug.
+    /// The sweeps of these commits in which some run could have shown the bug.
     fn tested(&self, commits: Range<usize>) -> impl Iterator<Item = &Swept> {
         self.within(commits).filter(|swept| swept.mark() != Mark::Untested)
     }
@@ -215,7 +233,7 @@ impl<'a> Track<'a> {
 /// The commits from a bug's first sighting, or its return, to a later sighting.
 struct Episode<'a> {
     commits: Range<usize>,
-    /// The scenarios that showed it then.
+    /// The scenarios that showed the bug in these commits.
     tracks: Vec<&'a Track<'a>>,
 }
 
@@ -225,7 +243,7 @@ impl<'a> Episode<'a> {
         Episode { tracks: all.iter().filter(showed).collect(), commits }
     }
 
-    /// The evidence of the later commits before `end`.
+    /// For each scenario, compares the seeds of the episode with those of the commits from its end to before `end`.
     fn trials(&self, end: usize) -> Vec<Trial> {
         let trial = |track: &&Track<'_>| Trial {
             before: track.seeds(self.commits.clone()),
@@ -235,12 +253,15 @@ impl<'a> Episode<'a> {
         self.tracks.iter().map(trial).collect()
     }
 
+    /// Evaluates the commits after the episode. There must be at least one.
     fn absence(&self, commits: &[Commit]) -> Absence {
         let (later, end) = (self.commits.end, commits.len());
-        let seeds = |end| self.trials(end).iter().map(|trial| trial.after).sum::<u64>();
+        // The number of later commits after which the evidence was not yet enough. It is found by binary search.
         let too_early = Vec::from_iter(later..end).partition_point(|at| !evidence::is_fixed(&self.trials(at + 1)));
         let fixed = commits.get(later + too_early);
-        let tested = self.tracks.iter().flat_map(|track| track.tested(later..end)).map(|swept| swept.at);
+
+        // The range `end - 1..end` is the last commit.
+        let seeds = |end| self.trials(end).iter().map(|trial| trial.after).sum::<u64>();
         let is_tested = |track: &&Track<'_>| track.tested(end - 1..end).next().is_some();
         let obstacle = if fixed.is_some() || seeds(end) > seeds(end - 1) {
             None
@@ -251,16 +272,19 @@ impl<'a> Episode<'a> {
         } else {
             Some(Obstacle::NotSwept)
         };
-        // The seeds are asked of the scenarios that are still swept, if there are any.
+
+        // The missing seeds are expected from the scenarios that are still swept, or from all if there are none.
         let mut gets_seeds: Vec<bool> = self.tracks.iter().map(|track| !track.is_frozen && is_tested(track)).collect();
         if !gets_seeds.contains(&true) {
             gets_seeds.fill(true);
         }
+
         let is_edited = |track: &&&Track<'_>| {
             let seen = track.within(self.commits.clone()).filter(|swept| swept.mark() == Mark::Seen);
             let Some(seen) = seen.max_by_key(|swept| swept.at) else { return false };
             track.tested(later..later + too_early + 1).any(|swept| swept.hash != seen.hash)
         };
+        let tested = self.tracks.iter().flat_map(|track| track.tested(later..end)).map(|swept| swept.at);
         let trials = self.trials(end);
         Absence {
             commits: tested.collect::<BTreeSet<_>>().len() as u64,

@@ -1,4 +1,4 @@
-//! Sweeps in the order of their commits.
+//! Groups the records of sweeps by commit, and sorts the commits by time.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,8 @@ use serde::Serialize;
 
 use super::record::{Metrics, Record, System};
 
-/// The sweeps of one commit. Without a clean commit, each build counts as one.
+/// The sweeps of one commit. If the commit is unknown or has uncommitted changes, each build counts as a commit of
+/// its own.
 #[derive(Debug)]
 pub(crate) struct Commit {
     pub id: CommitId,
@@ -36,11 +37,13 @@ pub(crate) fn ordered(mut records: Vec<Record>) -> Vec<Commit> {
         let build = (!record.revision.is_clean()).then(|| record.executable.clone());
         groups.entry((record.revision.commit.clone(), build)).or_default().push(record);
     }
+
     let commit = |((hash, _), sweeps): (_, Vec<Record>)| {
         let time = sweeps.iter().find_map(|sweep| sweep.revision.committed).unwrap_or(sweeps[0].began_ms / 1000);
         Commit { id: CommitId { hash, time, index: 0 }, sweeps }
     };
     let mut commits: Vec<Commit> = groups.into_iter().map(commit).collect();
+
     // The builds of one commit, clean or dirty, stay together. The one that was swept last is the current one.
     let base = |commit: &Commit| commit.id.hash.trim_end_matches("-dirty").to_owned();
     let mut first_swept = BTreeMap::new();
@@ -50,7 +53,9 @@ pub(crate) fn ordered(mut records: Vec<Record>) -> Vec<Commit> {
     }
     let last_swept = |commit: &Commit| commit.sweeps[commit.sweeps.len() - 1].began_ms;
     commits.sort_by_cached_key(|commit| (commit.id.time, first_swept[&base(commit)], last_swept(commit)));
-    commits.iter_mut().enumerate().for_each(|(index, commit)| commit.id.index = index);
+    for (index, commit) in commits.iter_mut().enumerate() {
+        commit.id.index = index;
+    }
     commits
 }
 
@@ -58,15 +63,15 @@ pub(crate) fn ordered(mut records: Vec<Record>) -> Vec<Commit> {
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(crate) struct Measured {
     pub runs: u64,
-    /// The sum over its scenarios, each in the sweep in which it reached most.
+    /// The sum of the situations of its scenarios. Each scenario counts with the sweep in which it reached the most.
     pub situations: u64,
-    /// Of its largest sweep, if possible of one without planted bugs.
+    /// The metrics of its largest sweep. Sweeps without planted bugs take precedence.
     #[serde(flatten)]
     pub metrics: Metrics,
 }
 
 impl Commit {
-    /// What its sweeps have of a system.
+    /// The sweeps of this commit that include a system, each with its results for that system.
     pub(crate) fn of<'a>(&'a self, system: &'a str) -> impl DoubleEndedIterator<Item = (&'a Record, &'a System)> {
         self.sweeps.iter().filter_map(move |sweep| Some((sweep, sweep.systems.get(system)?)))
     }
@@ -74,7 +79,8 @@ impl Commit {
     /// The numbers of each system that was swept.
     pub(crate) fn measured(&self) -> BTreeMap<&str, Measured> {
         let measure = |name: &str| {
-            let (mut runs, mut situations) = (0, BTreeMap::new());
+            let mut runs = 0;
+            let mut situations = BTreeMap::new();
             for (path, scenario) in self.of(name).flat_map(|(_, system)| &system.scenarios) {
                 runs += scenario.runs;
                 let most = situations.entry(path).or_default();
@@ -85,8 +91,10 @@ impl Commit {
         };
         let mut all = BTreeMap::new();
         for name in self.sweeps.iter().flat_map(|sweep| sweep.systems.keys()) {
-            if !all.contains_key(name.as_str()) {
-                all.extend(measure(name).map(|measured| (name.as_str(), measured)));
+            if !all.contains_key(name.as_str())
+                && let Some(measured) = measure(name)
+            {
+                all.insert(name.as_str(), measured);
             }
         }
         all

@@ -1,9 +1,9 @@
-//! When is a bug that no longer shows fixed?
+//! The statistical test that decides whether a bug that no longer appears is fixed.
 //!
-//! A scenario showed it with k of n seeds, and then with none of m seeds of later commits. If its rate is unchanged,
-//! all k fall among the first n with a probability of at most (n / (n + m))^k, whatever that rate is. This is the
-//! conditional test of two rates: Przyborowski and Wilenski, "Homogeneity of results in testing samples from Poisson
-//! series", Biometrika 31, 1940. Scenarios are independent, so their probabilities multiply.
+//! Suppose that a scenario showed the bug with k of n seeds, and then with none of m seeds of later commits. If its
+//! rate is unchanged, all k fall among the first n with a probability of at most (n / (n + m))^k, whatever that rate
+//! is. This is the conditional test of two rates: Przyborowski and Wilenski, "Homogeneity of results in testing samples
+//! from Poisson series", Biometrika 31, 1940. Scenarios are independent, so their probabilities multiply.
 
 use std::ops::Range;
 
@@ -33,10 +33,14 @@ pub(super) struct Seeds {
 ///
 /// A record does not say which seeds failed. So where samples overlap, both numbers are lower bounds.
 pub(super) fn distinct<'a>(samples: impl Iterator<Item = &'a Sample>) -> Seeds {
-    let (mut samples, mut sum) = (samples.peekable(), Seeds::default());
+    let mut samples = samples.peekable();
+    let mut sum = Seeds::default();
     while let Some(first) = samples.next() {
         let tried = |sample: &Sample| (sample.seeds.end - sample.seeds.start).saturating_sub(sample.blind);
-        let (mut union, mut most_tried) = (first.clone(), tried(first));
+        // Merge the samples whose ranges overlap. In the worst case, their failing seeds coincide and their blind seeds
+        // do not. Even then, the union has tried at least as many seeds as any single sample.
+        let mut union = first.clone();
+        let mut most_tried = tried(first);
         while let Some(next) = samples.next_if(|next| next.seeds.start < union.seeds.end) {
             union.seeds.end = union.seeds.end.max(next.seeds.end);
             union.failed = union.failed.max(next.failed);
@@ -52,7 +56,7 @@ pub(super) fn distinct<'a>(samples: impl Iterator<Item = &'a Sample>) -> Seeds {
 /// One scenario that showed the bug.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Trial {
-    /// Up to the last commit that showed it.
+    /// The seeds up to the last commit that showed the bug.
     pub before: Seeds,
     /// The seeds of later commits.
     pub after: u64,
@@ -62,7 +66,7 @@ pub(super) struct Trial {
 
 /// The probability that the later seeds all miss a bug whose rate is unchanged.
 pub(super) fn p_value(trials: &[Trial]) -> f64 {
-    // Frozen scenarios have no other runs to sample.
+    // A frozen scenario has only one run, so a single later run without the bug is conclusive for it.
     if trials.iter().all(|trial| trial.is_frozen) {
         return if trials.iter().all(|trial| trial.after > 0) { 0.0 } else { 1.0 };
     }
@@ -76,7 +80,8 @@ pub(super) fn is_fixed(trials: &[Trial]) -> bool {
     p_value(trials) <= f64::from(100 - CONFIDENCE) / 100.0
 }
 
-/// How many more seeds each scenario that `gets_seeds` needs until the bug is fixed. At least one must get them.
+/// The number of further seeds without the bug after which it would count as fixed. Each scenario whose entry in
+/// `gets_seeds` is true gets that many, and there must be at least one such scenario.
 pub(super) fn missing_seeds(trials: &[Trial], gets_seeds: &[bool]) -> u64 {
     let is_enough = |more: u64| {
         let with = |(trial, gets): (&Trial, &bool)| Trial { after: trial.after + more * u64::from(*gets), ..*trial };

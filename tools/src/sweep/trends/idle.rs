@@ -30,15 +30,18 @@ pub(crate) enum Reason {
     Redundant,
 }
 
+/// The totals of one scenario over all sweeps.
 #[derive(Default)]
 struct Sum {
     /// The last commit that swept it.
     at: usize,
     runs: u64,
     situations: u32,
+    /// Whether it has shown a failure, or is a frozen run. Such a scenario is never idle.
     has_shown: bool,
     has_operations: bool,
     has_faults: bool,
+    /// Whether some sweep has found it not to be redundant. `None` if no sweep could tell.
     is_useful: Option<bool>,
 }
 
@@ -53,7 +56,7 @@ pub(crate) fn scenarios(commits: &[Commit]) -> Vec<Idle> {
                 sum.at = at;
                 sum.runs += scenario.runs;
                 sum.situations = sum.situations.max(scenario.situations);
-                // A frozen run and a declared failure are there to stay as they are.
+                // A frozen run and a declared failure are regression tests, which need not find anything new.
                 sum.has_shown |= scenario.failed > 0 || !scenario.accepted.is_empty() || scenario.frozen_seed.is_some();
                 sum.has_operations |= !scenario.no_operations;
                 sum.has_faults |= !scenario.no_faults;
@@ -61,6 +64,7 @@ pub(crate) fn scenarios(commits: &[Commit]) -> Vec<Idle> {
             }
         }
     }
+
     let mut idle = Vec::new();
     for sums in systems.values() {
         let last = sums.values().map(|sum| sum.at).max();

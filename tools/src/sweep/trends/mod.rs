@@ -21,7 +21,7 @@ use commits::Commit;
 use idle::Idle;
 use record::Record;
 
-/// All that the records say.
+/// Everything that is derived from the records of a results directory.
 pub(crate) struct Trends {
     /// The oldest first. There is at least one.
     pub commits: Vec<Commit>,
@@ -34,10 +34,14 @@ pub(crate) struct Trends {
 }
 
 impl Trends {
-    /// `None` if there is no record.
+    /// Evaluates the records. Returns `None` if there are none.
     pub(crate) fn new(records: Vec<Record>, warnings: Vec<String>) -> Option<Trends> {
-        let commits = Some(commits::ordered(records)).filter(|commits| !commits.is_empty())?;
-        let (idle_scenarios, idle_probes) = (idle::scenarios(&commits), idle::probes(&commits));
+        let commits = commits::ordered(records);
+        if commits.is_empty() {
+            return None;
+        }
+        let idle_scenarios = idle::scenarios(&commits);
+        let idle_probes = idle::probes(&commits);
         Some(Trends { bugs: bugs::all(&commits), idle_scenarios, idle_probes, commits, warnings })
     }
 
@@ -51,7 +55,7 @@ impl Trends {
     }
 }
 
-/// What the records up to its commit add to the summary of one sweep.
+/// The part of the trends that appears in the summary of one sweep. It ignores commits after that of the sweep.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Context {
     /// The bugs of the sweep, and those of its systems that have just become fixed or still lack evidence.
@@ -61,10 +65,14 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    /// `records` has one of the sweep.
+    /// Evaluates the records as of the commit of `sweep`. They must include a record of that sweep.
     pub(crate) fn new(sweep: &Record, records: Vec<Record>, warnings: Vec<String>) -> Context {
         let mut commits = commits::ordered(records);
-        while commits.pop_if(|commit| commit.sweeps.iter().all(|other| other.sweep != sweep.sweep)).is_some() {}
+        let has_sweep = |commit: &Commit| commit.sweeps.iter().any(|other| other.sweep == sweep.sweep);
+        while commits.last().is_some_and(|commit| !has_sweep(commit)) {
+            commits.pop();
+        }
+
         let mut bugs = bugs::all(&commits);
         bugs.retain(|bug| match (sweep.systems.get(&bug.system), &bug.absence) {
             (None, _) => false,

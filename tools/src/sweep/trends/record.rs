@@ -52,9 +52,9 @@ pub(crate) struct Record {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct System {
     pub metrics: Metrics,
-    /// Those that had a run, by path.
+    /// The scenarios that had a run, by path.
     pub scenarios: BTreeMap<String, Scenario>,
-    /// By [`key`].
+    /// The bugs, by the [`key`] of their signature.
     pub bugs: BTreeMap<String, Sighting>,
     /// The keys of the violations that came only after another one of the same run.
     pub only_later: Vec<String>,
@@ -67,7 +67,7 @@ pub(crate) struct Metrics {
     pub consistency_ns: Option<u64>,
     /// The 99th percentile of the recovery time.
     pub recovery_ns: Option<u64>,
-    /// The median of the busiest node's work by the mean.
+    /// The median of the ratio between the work of the busiest node and the mean work of the nodes.
     pub balance: Option<f64>,
 }
 
@@ -104,7 +104,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 /// One bug in one sweep.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Sighting {
-    /// In how many runs of each scenario.
+    /// The number of runs with the bug in each scenario.
     pub scenarios: BTreeMap<String, u64>,
     /// The command that replays its shortest run, if that run repeats.
     pub replay: Option<String>,
@@ -112,7 +112,8 @@ pub(crate) struct Sighting {
     pub explanation: String,
 }
 
-/// The signature in a bounded size. Code under test may have made it of any length.
+/// The form in which a record stores a signature. Code under test can produce signatures of any length, so a long one
+/// is truncated, and gets a hash that keeps it distinct.
 pub(crate) fn key(signature: &str) -> String {
     match signature.len() {
         ..=SIGNATURE_BYTES => signature.to_owned(),
@@ -130,7 +131,7 @@ impl Record {
     ///
     /// # Errors
     ///
-    /// What is wrong with it.
+    /// If the JSON is invalid, has another format, or has inconsistent numbers.
     pub(crate) fn parse(json: &str) -> Result<Record, String> {
         #[derive(Deserialize)]
         struct Format {
@@ -154,9 +155,10 @@ impl Record {
         self.systems.values().map(System::runs).sum()
     }
 
-    /// Whether this record replaces another one of the same sweep.
+    /// Whether this record replaces another one of the same sweep. A complete record always does. A partial one
+    /// replaces only another partial one that has no more runs.
     pub(crate) fn replaces(&self, other: &Record) -> bool {
-        !self.partial || other.partial && self.runs() >= other.runs()
+        !self.partial || (other.partial && self.runs() >= other.runs())
     }
 
     /// The canaries that were not found. A partial sweep may yet find them.
@@ -170,6 +172,8 @@ impl System {
         self.scenarios.values().map(|scenario| scenario.runs).sum()
     }
 
+    /// Whether the numbers of runs and failures are consistent. The trends subtract and add them without further
+    /// checks.
     fn adds_up(&self) -> bool {
         let is_possible = |(path, runs): (&String, &u64)| {
             self.scenarios.get(path).is_some_and(|scenario| (1..=scenario.failed).contains(runs))
