@@ -20,10 +20,12 @@ const TIMEOUT: Duration = Duration::from_secs(180);
 ///
 /// # Errors
 ///
-/// If the client is missing, fails, or does not end. The error has what the client said.
+/// If the client is missing, fails, or does not end. The error quotes the end of its standard error.
 pub(super) fn call(command: &mut Command, input: &str, stop: &Stop) -> Result<String> {
     let name = command.get_program().to_string_lossy().into_owned();
-    // Files cannot fill up as pipes do, and do not wait for processes that the client leaves behind.
+
+    // The streams are files. A pipe could fill up, and reading it to its end would wait for any process that the client
+    // leaves behind.
     let (mut stdin, stdout, stderr) = (tempfile::tempfile()?, tempfile::tempfile()?, tempfile::tempfile()?);
     stdin.write_all(input.as_bytes())?;
     stdin.rewind()?;
@@ -37,6 +39,7 @@ pub(super) fn call(command: &mut Command, input: &str, stop: &Stop) -> Result<St
             return Err(BadInput::error(format!("expected the program `{name}` in PATH, found {found}"), help));
         }
     };
+
     let began = Instant::now();
     let status = loop {
         if let Some(status) = child.try_wait()? {
@@ -49,6 +52,7 @@ pub(super) fn call(command: &mut Command, input: &str, stop: &Stop) -> Result<St
         }
         thread::sleep(Duration::from_millis(10));
     };
+
     if !status.success() {
         // Clients repeat themselves when they retry.
         let said = read(stderr)?;
@@ -60,8 +64,8 @@ pub(super) fn call(command: &mut Command, input: &str, stop: &Stop) -> Result<St
     Ok(read(stdout)?)
 }
 
-/// The error of a submission as bad input.
-pub(super) fn refusal(error: anyhow::Error) -> anyhow::Error {
+/// Converts the error of a submission to [`BadInput`], unless it is one already.
+pub(super) fn submission_error(error: anyhow::Error) -> anyhow::Error {
     let help = "check the options after `--`, and the job file that --print shows";
     if error.is::<BadInput>() { error } else { BadInput::error(format!("the job was not accepted: {error:#}"), help) }
 }

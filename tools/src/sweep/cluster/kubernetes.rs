@@ -11,7 +11,7 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
-use super::client::{call, refusal};
+use super::client::{call, submission_error};
 use super::{Engine, Job, RETRIES, Status, error_in, tail_of};
 use crate::base::stop::Stop;
 use crate::base::{files, text};
@@ -25,15 +25,15 @@ pub(crate) struct Kubernetes<'a> {
     image: &'a str,
     /// A path on the nodes, or `CLAIM[/DIRECTORY]`.
     volume: String,
-    /// The user and the group of the sweep's directory. As these, pods may write there, and the user may remove the
-    /// files.
+    /// The user and group IDs that own the sweep's directory. Pods run with these IDs, so that they can write there,
+    /// and the user can remove their files afterwards.
     owner: (u32, u32),
     /// The name that the Job was given.
     name: String,
 }
 
 impl<'a> Kubernetes<'a> {
-    /// Without a `volume`, the nodes have the results directory at the same path as this host.
+    /// Prepares the Job. Without a `volume`, the nodes must have the results directory at the same path as this host.
     ///
     /// # Errors
     ///
@@ -41,7 +41,10 @@ impl<'a> Kubernetes<'a> {
     pub(crate) fn new(job: Job<'a>, image: &'a str, volume: Option<&str>) -> Result<Kubernetes<'a>> {
         let directory = fs::metadata(&job.directory.path)?;
         let results = files::directory(files::directory(&job.directory.path));
-        let volume = volume.map_or_else(|| results.canonicalize(), |volume| Ok(volume.into()))?.display().to_string();
+        let volume = match volume {
+            Some(volume) => volume.to_owned(),
+            None => results.canonicalize()?.display().to_string(),
+        };
         Ok(Kubernetes { job, image, volume, owner: (directory.uid(), directory.gid()), name: String::new() })
     }
 
@@ -49,7 +52,7 @@ impl<'a> Kubernetes<'a> {
         call(Command::new("kubectl").args(self.job.options).args(args), input, stop)
     }
 
-    /// An object or a list; null if there is no such object.
+    /// Runs `kubectl get`, and returns an object or a list. The result is null if there is no such object.
     fn get(&self, args: &[&str], stop: &Stop) -> Result<Value> {
         let answer = self.kubectl(&[&["get", "--output=json", "--ignore-not-found"], args].concat(), "", stop)?;
         if answer.trim().is_empty() {
@@ -60,26 +63,32 @@ impl<'a> Kubernetes<'a> {
 
     /// The newest of the Job's pods that also have these labels, and are not being deleted.
     fn newest_pod(&self, labels: &str, fields: &str, stop: &Stop) -> Result<Option<Value>> {
-        let selectors = [format!("--selector=job-name={}{labels}", self.name), format!("--field-selector={fields}")];
-        let pods = self.get(&["pods", &selectors[0], &selectors[1]], stop)?;
+        let by_label = format!("--selector=job-name={}{labels}", self.name);
+        let by_field = format!("--field-selector={fields}");
+        let pods = self.get(&["pods", &by_label, &by_field], stop)?;
         let pods = items(&pods["items"]).filter(|pod| pod["metadata"]["deletionTimestamp"].is_null());
         Ok(pods.max_by_key(|pod| pod["metadata"]["creationTimestamp"].as_str()).cloned())
     }
 
     /// Why no pod is running.
-    fn obstacle(&self, stop: &Stop) -> Result<Option<String>> {
+    fn why_blocked(&self, stop: &Stop) -> Result<Option<String>> {
         let Some(pod) = self.newest_pod("", "status.phase!=Succeeded", stop)? else {
             return Ok(self.warning(&self.name, stop));
         };
-        let (status, name) = (&pod["status"], word(&pod["metadata"]["name"]));
+        let status = &pod["status"];
         let waiting = &status["containerStatuses"][0]["state"]["waiting"];
+        if waiting["message"].is_string() {
+            return Ok(Some(explained(waiting)));
+        }
         let unscheduled = items(&status["conditions"]).find(|condition| condition["reason"] == "Unschedulable");
-        Ok(match Some(waiting).filter(|waiting| waiting["message"].is_string()).or(unscheduled) {
-            Some(state) => Some(explained(state)),
-            None if status["phase"] == "Failed" => self.failure_of(&pod, stop),
-            // Only an event tells of a volume that cannot be mounted.
-            None => self.warning(name, stop),
-        })
+        if let Some(condition) = unscheduled {
+            return Ok(Some(explained(condition)));
+        }
+        if status["phase"] == "Failed" {
+            return Ok(self.failure_of(&pod, stop));
+        }
+        // A volume that cannot be mounted is reported only by an event.
+        Ok(self.warning(as_text(&pod["metadata"]["name"]), stop))
     }
 
     /// The last event of an object, if that is a warning, and the user may read events.
@@ -89,17 +98,24 @@ impl<'a> Kubernetes<'a> {
         (last["type"] == "Warning").then(|| explained(last))
     }
 
+    /// Why a pod has failed: the error of `dst` in its log, or else what Kubernetes reports.
     fn failure_of(&self, pod: &Value, stop: &Stop) -> Option<String> {
-        let (status, name) = (&pod["status"], word(&pod["metadata"]["name"]));
+        let name = as_text(&pod["metadata"]["name"]);
         let log = self.kubectl(&["logs", "--tail=100", name], "", stop).unwrap_or_default();
-        error_in(&log).or_else(|| {
-            let container = &status["containerStatuses"][0]["state"]["terminated"];
-            let how = match [status, container].into_iter().find(|state| state["message"].is_string()) {
-                Some(state) => explained(state),
-                None => format!("{}, exit code {}", word(&container["reason"]), container["exitCode"]),
-            };
-            (status["phase"] == "Failed").then(|| format!("the pod {name} failed: {how}\n{}", tail_of(&log)))
-        })
+        if let Some(error) = error_in(&log) {
+            return Some(error);
+        }
+
+        let status = &pod["status"];
+        if status["phase"] != "Failed" {
+            return None;
+        }
+        let container = &status["containerStatuses"][0]["state"]["terminated"];
+        let how = match [status, container].into_iter().find(|state| state["message"].is_string()) {
+            Some(state) => explained(state),
+            None => format!("{}, exit code {}", as_text(&container["reason"]), container["exitCode"]),
+        };
+        Some(format!("the pod {name} failed: {how}\n{}", tail_of(&log)))
     }
 }
 
@@ -107,17 +123,22 @@ impl Engine for Kubernetes<'_> {
     fn job_file(&self) -> String {
         let Kubernetes { job, image, volume, owner: (user, group), .. } = self;
         let (sweep, tasks, cpus) = (&job.directory.name, job.shards.len(), job.cpus);
-        // JSON is YAML, and so quotes any text.
+
+        // JSON is valid YAML, so `json!` is used to quote arbitrary text.
         let (source, within) = match volume.split_once('/').unwrap_or((volume, "")) {
             ("", _) => (format!("hostPath: {{path: {}, type: Directory}}", json!(volume)), ""),
             (claim, within) => (format!("persistentVolumeClaim: {{claimName: {}}}", json!(claim)), within),
         };
         let within = if within.is_empty() { String::new() } else { format!(", subPath: {}", json!(within)) };
+
         let mut arguments = job.arguments(job.directory.within(Path::new(MOUNT)).display().to_string());
         arguments.push("$(JOB_COMPLETION_INDEX)".to_owned());
-        let deadline = |minutes: u64| format!("\n      activeDeadlineSeconds: {}", minutes * 60);
-        let (image, arguments, deadline) = (json!(image), json!(arguments), job.minutes().map(deadline));
-        let deadline = deadline.unwrap_or_default();
+        let (image, arguments) = (json!(image), json!(arguments));
+        let deadline = match job.minutes() {
+            Some(minutes) => format!("\n      activeDeadlineSeconds: {}", minutes * 60),
+            None => String::new(),
+        };
+
         format!(
             "\
 apiVersion: batch/v1
@@ -155,21 +176,21 @@ spec:
 
     fn submit(&mut self) -> Result<String> {
         let answer = self.kubectl(&["create", "--output=name", "--filename=-"], &self.job_file(), &Stop::default());
-        self.name = answer.map_err(refusal)?.trim().trim_start_matches("job.batch/").to_owned();
+        self.name = answer.map_err(submission_error)?.trim().trim_start_matches("job.batch/").to_owned();
         Ok(format!("Kubernetes Job {}", self.name))
     }
 
     fn status(&mut self, stop: &Stop) -> Result<Status> {
         let job = self.get(&["job", &self.name], stop)?;
         let mut conditions = items(&job["status"]["conditions"]).filter(|condition| condition["status"] == "True");
-        if job.is_null() || conditions.any(|condition| ["Complete", "Failed"].contains(&word(&condition["type"]))) {
+        if job.is_null() || conditions.any(|condition| ["Complete", "Failed"].contains(&as_text(&condition["type"]))) {
             return Ok(Status::Over);
         }
         Ok(match job["status"]["ready"].as_u64() {
             Some(ready @ 1..) => Status::Running(ready as usize),
             // A queue, such as Kueue, admits a Job by resuming it.
             _ if job["spec"]["suspend"] == true => Status::Queued("suspended".to_owned()),
-            _ => Status::Blocked(self.obstacle(stop)?.unwrap_or_else(|| "no pod is running".to_owned())),
+            _ => Status::Blocked(self.why_blocked(stop)?.unwrap_or_else(|| "no pod is running".to_owned())),
         })
     }
 
@@ -180,10 +201,14 @@ spec:
     }
 
     fn failure(&self, task: usize) -> Option<String> {
-        let (index, stop) = (format!(",batch.kubernetes.io/job-completion-index={task}"), &Stop::default());
+        let index = format!(",batch.kubernetes.io/job-completion-index={task}");
+        let stop = &Stop::default();
         match self.newest_pod(&index, "", stop).ok()? {
             Some(pod) => self.failure_of(&pod, stop),
-            None => self.get(&["job", &self.name], stop).ok()?.is_null().then(|| "the Job was deleted".to_owned()),
+            None => {
+                let job = self.get(&["job", &self.name], stop).ok()?;
+                job.is_null().then(|| "the Job was deleted".to_owned())
+            }
         }
     }
 }
@@ -192,11 +217,11 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-fn word(value: &Value) -> &str {
+fn as_text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
 /// The reason and the message of a state, a condition or an event.
 fn explained(state: &Value) -> String {
-    format!("{}: {}", word(&state["reason"]), word(&state["message"]))
+    format!("{}: {}", as_text(&state["reason"]), as_text(&state["message"]))
 }

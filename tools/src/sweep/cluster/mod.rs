@@ -1,5 +1,5 @@
-//! Runs the shards of a sweep as a job of a cluster scheduler: `slurm` or `kubernetes`, through the scheduler's
-//! `client`.
+//! Runs the shards of a sweep as a job of a cluster scheduler. The modules `slurm` and `kubernetes` support one
+//! scheduler each, and `client` calls their command-line clients.
 //!
 //! Each task of the job runs `dst resume --index`, whose exit code only says whether to retry. A scheduler is asked
 //! whether the job goes on, and why a task failed. It is never asked for the verdict, which comes from the results.
@@ -19,7 +19,7 @@ use crate::sweep::results::SweepDirectory;
 /// How often a task is repeated if its shard has not ended.
 const RETRIES: u32 = 5;
 
-/// What a task may take beyond its budget: to start, to end its last runs, and to repeat those that failed.
+/// The time that a task may take beyond its budget: to start, to end its last runs, and to repeat those that failed.
 const MARGIN: Duration = Duration::from_secs(600);
 
 /// The most lines of a task's log that are shown.
@@ -38,7 +38,7 @@ pub(crate) struct Job<'a> {
 
 /// The state of a job.
 pub(crate) enum Status {
-    /// So many tasks are running.
+    /// This number of tasks is running.
     Running(usize),
     /// No task is running, and the job waits for its turn, for this reason.
     Queued(String),
@@ -56,16 +56,16 @@ pub(crate) trait Engine {
     fn submit_command(&self) -> String;
     /// Submits the job, and returns its name for the user.
     fn submit(&mut self) -> Result<String>;
-    /// Asks the scheduler about the job. An error may pass.
+    /// Asks the scheduler about the job. An error may be temporary.
     fn status(&mut self, stop: &Stop) -> Result<Status>;
     /// Tells the scheduler to end all tasks.
     fn cancel(&self) -> Result<()>;
-    /// What is known of a task that failed, as lines. None if it seems to have ended its shard.
+    /// Describes why a task has failed, in one or more lines. Returns `None` if no failure is known.
     fn failure(&self, task: usize) -> Option<String>;
 }
 
 impl Job<'_> {
-    /// The arguments of a task, up to its number.
+    /// The arguments of `dst` for a task. The caller appends the number of the task, which is the value of `--index`.
     fn arguments(&self, directory: String) -> Vec<String> {
         let flags = ["--jobs".to_owned(), self.cpus.to_string(), "--index".to_owned()];
         ["resume".to_owned(), directory, text::ranges(self.shards)].into_iter().chain(flags).collect()
@@ -74,11 +74,11 @@ impl Job<'_> {
     /// The time limit of a task in minutes, if the sweep has a budget.
     fn minutes(&self) -> Option<u64> {
         let request = &self.directory.definition.request;
+        let budget = request.budget?;
         // Canaries take at most a tenth of the budget.
-        let spans = |budget: Duration| [budget, budget / 10, request.limits.run_time().saturating_mul(2), MARGIN];
-        request
-            .budget
-            .map(|budget| spans(budget).iter().map(Duration::as_secs_f64).sum::<f64>().div_euclid(60.0) as u64)
+        let spans = [budget, budget / 10, request.limits.run_time().saturating_mul(2), MARGIN];
+        let seconds: f64 = spans.iter().map(Duration::as_secs_f64).sum();
+        Some(seconds.div_euclid(60.0) as u64)
     }
 }
 

@@ -8,13 +8,13 @@ use std::process::Command;
 use anyhow::{Context, Result, anyhow};
 use tempfile::TempPath;
 
-use super::client::{call, refusal};
+use super::client::{call, submission_error};
 use super::{Engine, Job, RETRIES, Status, error_in, tail_of};
 use crate::base::stop::Stop;
 use crate::base::{build, text};
 
 /// The most tasks of an array. By default Slurm refuses a higher index (`MaxArraySize`), however few tasks there are.
-const ARRAY: usize = 1000;
+const MAX_ARRAY: usize = 1000;
 
 /// The directory of the tasks' logs, in the directory of the sweep.
 const LOGS: &str = "logs";
@@ -24,7 +24,7 @@ const ENDED: [&str; 9] =
     ["BOOT_FAIL", "CANCELLED", "COMPLETED", "DEADLINE", "FAILED", "NODE_FAIL", "OUT_OF_MEMORY", "PREEMPTED", "TIMEOUT"];
 
 /// Parts of the reasons for which a task waits until somebody intervenes, such as `PartitionTimeLimit`.
-const LASTING: [&str; 10] =
+const BLOCKING_REASONS: [&str; 10] =
     ["Partition", "Held", "held", "Hold", "Invalid", "NotAllowed", "BadConstraints", "Never", "PerJob", "QOSMin"];
 
 /// A job on Slurm.
@@ -51,7 +51,8 @@ impl<'a> Slurm<'a> {
     ///
     /// If the directory cannot be written.
     pub(crate) fn new(job: Job<'a>, is_by_hand: bool) -> Result<Slurm<'a>> {
-        let (project, directory) = (std::env::current_dir()?, path::absolute(&job.directory.path)?);
+        let project = std::env::current_dir()?;
+        let directory = path::absolute(&job.directory.path)?;
         let copy = || -> Result<TempPath> {
             fs::create_dir_all(directory.join(LOGS))?;
             let copy = tempfile::Builder::new().prefix("dst-").tempfile_in(&directory)?.into_temp_path();
@@ -68,15 +69,17 @@ impl<'a> Slurm<'a> {
         Ok(Slurm { job, project, directory, program, arrays: Vec::new(), cluster: None, ended: BTreeMap::new() })
     }
 
-    /// The first task and the `--array` of each array.
+    /// Splits the tasks into arrays. Returns the number of the first task and the option `--array` for each.
     fn parts(&self) -> Vec<(usize, String)> {
-        let parts = self.job.shards.chunks(ARRAY).enumerate();
-        parts.map(|(n, shards)| (n * ARRAY, format!("--array=0-{}", shards.len() - 1))).collect()
+        let parts = self.job.shards.chunks(MAX_ARRAY).enumerate();
+        parts.map(|(n, shards)| (n * MAX_ARRAY, format!("--array=0-{}", shards.len() - 1))).collect()
     }
 
     /// `squeue` or `scancel`, without the user's default filters, which would hide tasks.
     fn client(&self, program: &str) -> Command {
-        let (mut command, prefix) = (Command::new(program), program.to_uppercase() + "_");
+        let mut command = Command::new(program);
+        // The defaults come from environment variables such as `SQUEUE_PARTITION`.
+        let prefix = program.to_uppercase() + "_";
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with(&prefix)) {
             command.env_remove(name);
         }
@@ -90,7 +93,8 @@ impl<'a> Slurm<'a> {
         // `ID` or `ID;CLUSTER`. A site's wrapper may print lines before it.
         let mut fields = answer.lines().last().unwrap_or_default().trim().split(';');
         let id = fields.next().filter(|id| id.parse::<u64>().is_ok());
-        self.arrays.push(id.ok_or_else(|| anyhow!("expected a job id from `sbatch`, found {answer:?}"))?.to_owned());
+        let id = id.ok_or_else(|| anyhow!("expected a job id from `sbatch`, found {answer:?}"))?;
+        self.arrays.push(id.to_owned());
         self.cluster = fields.next().map(|cluster| format!("--clusters={cluster}"));
         Ok(())
     }
@@ -98,18 +102,22 @@ impl<'a> Slurm<'a> {
 
 impl Engine for Slurm<'_> {
     fn job_file(&self) -> String {
-        let (Job { directory, cpus, options, .. }, parts) = (&self.job, self.parts());
+        let Job { directory, cpus, options, .. } = &self.job;
+        let parts = self.parts();
+        let (_, first_array) = &parts[0];
         let quoted = |path: &Path| text::quoted(&path.display().to_string());
+
         // In a directive, a backslash escapes the next character also within quotes.
         let options: Vec<String> = options.iter().map(|word| text::quoted(&word.replace('\\', r"\\"))).collect();
         let directives = [
-            Some(format!("--job-name=dst-{} {} --cpus-per-task={cpus}", directory.name, parts[0].1)),
+            Some(format!("--job-name=dst-{} {first_array} --cpus-per-task={cpus}", directory.name)),
             self.job.minutes().map(|minutes| format!("--time={minutes}")),
             // The script opens its log itself, because Slurm interprets `%` and `\` in a path.
             Some("--requeue --output=/dev/null".to_owned()),
             Some(options.join(" ")).filter(|options| !options.is_empty()),
         ];
         let directives: String = directives.iter().flatten().map(|line| format!("#SBATCH {line}\n")).collect();
+
         let further = |(first, array): &(usize, String)| format!("# Also submit: sbatch {array} FILE {first}\n");
         let further: String = parts[1..].iter().map(further).collect();
         let (sweep, project) = (quoted(&self.directory), quoted(&self.project));
@@ -142,10 +150,10 @@ exit $code
         for (first, array) in self.parts() {
             if let Err(error) = self.submit_array(first, &array) {
                 if !self.arrays.is_empty() {
-                    // Tasks that escape this fail at once, because the program is removed.
+                    // If this fails, the submitted tasks still end at once, because the copy of the program is removed.
                     let _ = self.cancel();
                 }
-                return Err(refusal(error));
+                return Err(submission_error(error));
             }
         }
         Ok(format!("Slurm job {}", self.arrays.join(",")))
@@ -159,21 +167,27 @@ exit $code
             Err(error) if error.to_string().contains("Invalid job id") => return Ok(Status::Over),
             answer => answer?,
         };
-        let (mut running, mut reasons) = (0, Vec::new());
+
+        let mut running = 0;
+        let mut reasons = Vec::new();
         for line in answer.lines() {
             let [id, index, state, node, reason] = line.splitn(5, '|').collect::<Vec<_>>()[..] else { continue };
             if state == "PENDING" {
                 reasons.push(reason);
             } else if !ENDED.contains(&state) {
                 running += 1;
-            } else if let Some(array) = self.arrays.iter().position(|array| array == id) {
-                let task = index.parse::<usize>().map(|index| array * ARRAY + index);
-                self.ended.extend(task.map(|task| (task, (state.to_owned(), node.to_owned()))));
+            } else if let Some(array) = self.arrays.iter().position(|array| array == id)
+                && let Ok(index) = index.parse::<usize>()
+            {
+                self.ended.insert(array * MAX_ARRAY + index, (state.to_owned(), node.to_owned()));
             }
         }
-        let passing = reasons.iter().find(|reason| !LASTING.iter().any(|part| reason.contains(part)));
-        Ok(match (passing, reasons.first()) {
-            _ if running > 0 => Status::Running(running),
+        if running > 0 {
+            return Ok(Status::Running(running));
+        }
+
+        let temporary = reasons.iter().find(|reason| !BLOCKING_REASONS.iter().any(|part| reason.contains(part)));
+        Ok(match (temporary, reasons.first()) {
             (Some(reason), _) => Status::Queued(format!("pending ({reason})")),
             (None, Some(reason)) => Status::Blocked(format!("pending ({reason})")),
             (None, None) => Status::Over,
@@ -185,7 +199,8 @@ exit $code
     }
 
     fn failure(&self, task: usize) -> Option<String> {
-        let file = self.directory.join(LOGS).join(format!("{}_{}.log", self.arrays[task / ARRAY], task % ARRAY));
+        let file =
+            self.directory.join(LOGS).join(format!("{}_{}.log", self.arrays[task / MAX_ARRAY], task % MAX_ARRAY));
         let log = fs::read(&file).map(|log| String::from_utf8_lossy(&log).into_owned());
         if let Some(error) = log.as_deref().ok().and_then(error_in) {
             return Some(error);

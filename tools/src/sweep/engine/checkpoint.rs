@@ -11,7 +11,8 @@ use crate::sweep::probes;
 use crate::sweep::summary::{NOT_ENDED, Summary};
 use crate::sweep::totals::Totals;
 
-/// So many bugs are written at once, each with its run. Thousands would take longer than the sweep.
+/// The number of bugs that are written as soon as they are found, each with its run. Doing so for thousands of bugs
+/// would take longer than the sweep itself.
 const PROMPT_BUGS: usize = 16;
 
 /// How often further bugs are written.
@@ -20,7 +21,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The longest time between two saves of the totals. The first intervals are shorter, and double.
 const MAX_SAVE_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Writes reports, bundles and totals when a sweep finds a bug, and the totals also now and then.
+/// Writes reports, bundles and totals when a sweep finds a bug, and the totals also periodically.
 pub(super) struct Checkpoints<'a> {
     local: &'a Local<'a>,
     meter: &'a Meter,
@@ -30,15 +31,24 @@ pub(super) struct Checkpoints<'a> {
     found: usize,
     /// When the oldest bug was found that is not yet written.
     unwritten: Option<Instant>,
-    /// When the totals were last due, and the time until they are again.
-    saved: (Instant, Duration),
+    /// When the last periodic save of the totals was attempted.
+    last_save: Instant,
+    /// The time from `last_save` to the next periodic save.
+    save_interval: Duration,
 }
 
 impl<'a> Checkpoints<'a> {
     /// Begins the checkpoints of an attempt whose cost `meter` measures.
     pub(super) fn new(local: &'a Local<'a>, meter: &'a Meter) -> Checkpoints<'a> {
-        let saved = (Instant::now(), INTERVAL);
-        Checkpoints { local, meter, batch: local.batch.renewed(), found: 0, unwritten: None, saved }
+        Checkpoints {
+            local,
+            meter,
+            last_save: Instant::now(),
+            save_interval: INTERVAL,
+            batch: local.batch.renewed(),
+            found: 0,
+            unwritten: None,
+        }
     }
 
     /// The totals, with their cost so far and the probes that have never held.
@@ -50,19 +60,17 @@ impl<'a> Checkpoints<'a> {
 
     /// Saves totals from which another attempt can resume, if the sweep has a results directory.
     pub(super) fn save_partial(&self, totals: &Totals) -> Result<()> {
-        self.local
-            .directory
-            .map_or(Ok(()), |directory| directory.save(self.local.part().index, &self.current(totals), false))
+        let Some(directory) = self.local.directory else { return Ok(()) };
+        directory.save_partial(self.local.part().index, &self.current(totals))
     }
 
     /// Saves the totals of a shard that has ended, if the sweep has a results directory.
     pub(super) fn save_final(&self, totals: &Totals) -> Result<()> {
-        self.local
-            .directory
-            .map_or(Ok(()), |directory| directory.save(self.local.part().index, &self.current(totals), true))
+        let Some(directory) = self.local.directory else { return Ok(()) };
+        directory.save_final(self.local.part().index, &self.current(totals))
     }
 
-    /// The totals have a new bug.
+    /// Notes that the totals have a new bug. The first few bugs are written immediately, and later ones by `tick`.
     pub(super) fn found(&mut self, totals: &Totals) {
         self.found += 1;
         self.unwritten.get_or_insert_with(Instant::now);
@@ -73,17 +81,18 @@ impl<'a> Checkpoints<'a> {
 
     /// Writes the bugs and the totals that have waited long enough.
     pub(super) fn tick(&mut self, totals: &Totals) {
-        let (last, interval) = self.saved;
-        if last.elapsed() >= interval {
+        if self.last_save.elapsed() >= self.save_interval {
             let _ = self.save_partial(totals);
-            self.saved = (Instant::now(), (interval * 2).min(MAX_SAVE_INTERVAL));
+            self.last_save = Instant::now();
+            self.save_interval = (self.save_interval * 2).min(MAX_SAVE_INTERVAL);
         }
         if self.unwritten.is_some_and(|since| since.elapsed() >= INTERVAL) {
             self.flush(totals);
         }
     }
 
-    /// Writes all bugs that are not yet written. An error does not end the sweep: the final write reports what lasts.
+    /// Writes all bugs that are not yet written. An error does not end the sweep; if it persists, the final write
+    /// reports it.
     pub(super) fn flush(&mut self, totals: &Totals) {
         if self.unwritten.take().is_none() {
             return;
@@ -94,7 +103,8 @@ impl<'a> Checkpoints<'a> {
             let mut summary = Summary::new(definition, shard, self.current(totals));
             summary.unfinished.push(NOT_ENDED.to_owned());
             summary.judge(minimums);
-            listener.checkpoint(&summary, subjects, (self.found <= PROMPT_BUGS).then_some(&self.batch));
+            let batch = (self.found <= PROMPT_BUGS).then_some(&self.batch);
+            listener.checkpoint(&summary, subjects, batch);
         }
     }
 }

@@ -30,7 +30,7 @@ const LOADS: usize = 16;
 /// The length of the bar.
 const STEPS: f64 = 1000.0;
 
-/// Returns when the job is over or cancelled, with the reason if a shard has not ended.
+/// Waits until the job is over or has been cancelled. Returns the reason, if one is known, why a shard has not ended.
 pub(super) fn follow(
     engine: &mut dyn Engine,
     directory: &SweepDirectory,
@@ -43,10 +43,11 @@ pub(super) fn follow(
     let all = (1..=directory.definition.request.shards).map(|index| Seen { index, ..Seen::default() }).collect();
     let gauge = listener.gauge(STEPS as u64);
     let mut follower = Follower { directory, listener, gauge, all, bugs: BTreeSet::new(), began: Instant::now() };
-    let (is_over, problem) = follower.until_over(engine, patience, stop);
-    if is_over {
-        return follower.until_results(engine, shards, patience.min(LATE_FILES), stop);
-    }
+    let problem = match follower.until_over(engine, patience, stop) {
+        Waited::Over => return follower.until_results(engine, shards, patience.min(LATE_FILES), stop),
+        Waited::Cancel { problem } => problem,
+    };
+
     batch.observer.say("cancelling the job\n");
     if let Err(error) = engine.cancel() {
         return Some(format!(
@@ -54,8 +55,10 @@ pub(super) fn follow(
             problem.as_deref().unwrap_or("it was interrupted")
         ));
     }
-    // Tasks save their totals when they are told to end.
-    let (since, unstoppable) = (Instant::now(), Stop::default());
+
+    // Tasks save their totals when they are told to end, so wait for them even after an interruption.
+    let since = Instant::now();
+    let unstoppable = Stop::default();
     while follower.ended() < follower.all.len()
         && since.elapsed() < ENDING
         && engine.status(&unstoppable).is_ok_and(|status| !matches!(status, Status::Over))
@@ -65,7 +68,15 @@ pub(super) fn follow(
     problem
 }
 
-/// What the results say of a shard.
+/// How the wait for a job has ended.
+enum Waited {
+    /// No task will run again.
+    Over,
+    /// The job must be cancelled. There is no `problem` if the user has interrupted it, or all shards have ended.
+    Cancel { problem: Option<String> },
+}
+
+/// The state of a shard, as last read from the results directory.
 #[derive(Default)]
 struct Seen {
     index: u64,
@@ -88,38 +99,45 @@ struct Follower<'a> {
 }
 
 impl Follower<'_> {
-    /// Polls until the job is over, or is to be cancelled. Returns whether it is over, and why it was given up.
-    fn until_over(&mut self, engine: &mut dyn Engine, patience: Duration, stop: &Stop) -> (bool, Option<String>) {
-        let (mut well, mut moved) = (Instant::now(), Instant::now());
+    /// Polls until the job is over, or must be cancelled.
+    fn until_over(&mut self, engine: &mut dyn Engine, patience: Duration, stop: &Stop) -> Waited {
+        // When the job was last running or queued, and when a shard last advanced.
+        let mut last_unblocked = Instant::now();
+        let mut last_progress = Instant::now();
         while !stop.is_interrupted() {
             let status = engine.status(stop).unwrap_or_else(|error| Status::Blocked(format!("{error:#}")));
             if self.read() {
-                moved = Instant::now();
+                last_progress = Instant::now();
             }
             let note = match status {
-                Status::Over => return (true, None),
-                // What is left is a second attempt, or a task on a lost node.
-                _ if self.ended() == self.all.len() && moved.elapsed() > patience.min(ENDING) => break,
-                Status::Blocked(why) if well.max(moved).elapsed() > patience && !stop.is_interrupted() => {
-                    let patience = humantime::format_duration(patience);
-                    return (false, Some(format!("no progress for {patience} (--patience): {why}")));
+                Status::Over => return Waited::Over,
+                // All shards have ended, so any remaining task is a second attempt, or is on a lost node.
+                _ if self.ended() == self.all.len() && last_progress.elapsed() > patience.min(ENDING) => break,
+                Status::Blocked(why) => {
+                    let blocked_for = last_unblocked.max(last_progress).elapsed();
+                    if blocked_for > patience && !stop.is_interrupted() {
+                        let patience = humantime::format_duration(patience);
+                        let problem = format!("no progress for {patience} (--patience): {why}");
+                        return Waited::Cancel { problem: Some(problem) };
+                    }
+                    why
                 }
-                Status::Blocked(why) => why,
                 Status::Queued(why) => {
-                    well = Instant::now();
+                    last_unblocked = Instant::now();
                     why
                 }
                 Status::Running(tasks) => {
-                    well = Instant::now();
+                    last_unblocked = Instant::now();
                     format!("{tasks} running")
                 }
             };
             self.pause(self.began.elapsed() / 10, &note, stop);
         }
-        (false, None)
+        Waited::Cancel { problem: None }
     }
 
-    /// Waits for results that a shared file system shows late. Returns why the first shard without any has not ended.
+    /// Waits up to `most` for results that a shared file system shows late. If a shard still has not ended, returns the
+    /// reason for the first such shard.
     fn until_results(&mut self, engine: &dyn Engine, shards: &[u64], most: Duration, stop: &Stop) -> Option<String> {
         let since = Instant::now();
         while !stop.is_interrupted() {
@@ -152,9 +170,12 @@ impl Follower<'_> {
                 _ => continue,
             };
             has_moved |= has_ended || counts != seen.counts;
-            (seen.counts, seen.has_ended) = (counts, has_ended);
+            seen.counts = counts;
+            seen.has_ended = has_ended;
             seen.since.get_or_insert_with(Instant::now);
         }
+
+        // Only the whole totals name the bugs, so they are loaded for shards that have new failures.
         let not_passed = |seen: &Seen| seen.counts.runs - seen.counts.passed;
         let mut failing: Vec<&mut Seen> = self.all.iter_mut().filter(|seen| not_passed(seen) > seen.shown).collect();
         failing.sort_by_key(|seen| seen.shown);
@@ -173,19 +194,26 @@ impl Follower<'_> {
 
     /// Shows the progress until the next poll.
     fn pause(&mut self, time: Duration, note: &str, stop: &Stop) {
-        let (definition, shards) = (&self.directory.definition, self.all.len());
+        let definition = &self.directory.definition;
+        let shards = self.all.len();
         let runs = definition.plan(Shard { index: 1, of: shards as u64 }).total();
-        let (mut counts, mut done) = (Counts::default(), 0.0);
+
+        // A shard's progress is the larger of two fractions: that of its runs, and that of its time budget.
+        let mut counts = Counts::default();
+        let mut done = 0.0;
         for seen in &self.all {
             counts += seen.counts;
             let by_time = seen.since.zip(definition.request.budget).map(|(at, all)| at.elapsed().div_duration_f64(all));
             let part = (seen.counts.runs as f64 / runs as f64).max(by_time.unwrap_or(0.0));
             done += if seen.has_ended { 1.0 } else { part.min(1.0) };
         }
-        let (ended, note) = (format!("{} of {shards} shards finished", self.ended()), text::one_line(300, note));
+
+        let ended = format!("{} of {shards} shards finished", self.ended());
+        let note = text::one_line(300, note);
         let line = format!("{ended}, {}; {note}", counts.line());
         // A bar has little room.
         let label = if counts.runs == 0 { note } else { format!("{ended}, {} runs; {note}", counts.runs) };
+
         let until = Instant::now() + time.clamp(MIN_PAUSE, MAX_PAUSE);
         while Instant::now() < until && !stop.is_interrupted() {
             self.gauge.show((done / shards as f64 * STEPS) as u64, &label, self.began.elapsed(), &line);

@@ -87,7 +87,8 @@ impl JobOptions {
     pub(super) fn file(&self, programs: &Programs<'_>) -> Result<JobFile> {
         let directory = programs.directory;
         Snapshot::open(&directory.path)?.check_originals()?;
-        let (shards, merge_command) = (unfinished(directory)?, format!("cargo dst merge {}", directory.quoted()));
+        let shards = unfinished(directory)?;
+        let merge_command = format!("cargo dst merge {}", directory.quoted());
         if shards.is_empty() {
             let help = format!("for the summary: {merge_command}");
             return Err(BadInput::error("there is nothing to submit: all shards have finished", help));
@@ -111,7 +112,9 @@ impl JobOptions {
             if batch.stop.is_interrupted() {
                 return Ok(summary);
             }
-            // Each round copies at least one more of the listed files, so the rounds end.
+
+            // If a shard has stopped because the snapshot lacks a file, the job is submitted again. Each round copies
+            // at least one more of the files that the snapshot lists, so the loop ends.
             let snapshot = Snapshot::open(&directory.path)?;
             let missed = directory.missed().into_iter().find(|missed| !snapshot.has(&missed.file));
             let Some(missed) = missed.filter(|_| !summary.unfinished_shards.is_empty()) else {
@@ -125,29 +128,34 @@ impl JobOptions {
     /// Submits one job, and waits for it.
     fn run_once(&self, programs: &Programs<'_>, listener: &dyn Listener) -> Result<Summary> {
         let Programs { directory, batch, .. } = *programs;
-        let (shards, of) = (unfinished(directory)?, directory.definition.request.shards);
+        let shards = unfinished(directory)?;
         if shards.is_empty() {
             batch.observer.say(&format!("results in {}: all shards have already finished\n", directory.quoted()));
             return directory.merge();
         }
+
         let shipped = programs.ship();
-        // An interruption also ends the trial runs, whose error then says nothing.
+        // An interruption also ends the trial runs, and the resulting error is not worth reporting.
         if batch.stop.is_interrupted() {
             return Ok(Summary { interrupted: true, ..directory.merge()? });
         }
         shipped?;
+
         let mut engine = self.engine(directory, &shards, Submitter::ThisProcess)?;
         let name = engine.submit()?;
-        let submitted = format!("{} of {}", shards.len(), text::count(of, "shard"));
+        let submitted = format!("{} of {}", shards.len(), text::count(directory.definition.request.shards, "shard"));
         batch.observer.say(&format!("submitted {submitted} as {name}; results in {}\n", directory.quoted()));
         let problem = follow(&mut *engine, directory, &shards, self.patience, batch, listener);
+
         let mut summary = directory.merge()?;
         if summary.unfinished_shards.is_empty() {
             return Ok(summary);
         }
         summary.interrupted = batch.stop.is_interrupted();
         let problem = problem.map(|problem| format!("{name}: {}", problem.trim_end().replace('\n', "\n    ")));
-        if let Some(problem) = problem.as_ref().filter(|_| directory.begun().is_empty()) {
+        if let Some(problem) = &problem
+            && directory.begun().is_empty()
+        {
             return Err(BadInput::error(problem, "no shard has started; fix the cause, and run the command again"));
         }
         summary.unfinished.extend(problem);
@@ -169,7 +177,8 @@ impl JobOptions {
     }
 }
 
-/// The shards that have not ended. A damaged file is removed, because its start may still look like a result.
+/// The shards that have not ended. A damaged file is removed, because `peek` reads only its start, which may still
+/// look like a result.
 fn unfinished(directory: &SweepDirectory) -> Result<Vec<u64>> {
     let mut shards = Vec::new();
     for index in 1..=directory.definition.request.shards {

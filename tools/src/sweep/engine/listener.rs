@@ -15,17 +15,17 @@ pub(crate) trait Listener {
     /// Begins to show the progress of work with this length, until the gauge is dropped.
     fn gauge(&self, length: u64) -> Box<dyn Gauge + '_>;
 
-    /// Takes a run of this host that has failed.
+    /// Reports a failing run of this host.
     ///
     /// # Errors
     ///
     /// If the run cannot be reported. That ends the sweep.
     fn failed(&self, report: &Report, novelty: Novelty) -> Result<()>;
 
-    /// Takes a bug that a shard on a cluster has found first.
+    /// Reports a new bug that a shard on a cluster has found.
     fn found(&self, signature: &str, scenario: &str, seed: u64);
 
-    /// Takes the error of a scenario that is invalid with one seed. The sweep has ended there.
+    /// Reports the error of a scenario that is invalid with one seed. The sweep has ended there.
     fn bad_scenario(&self, error: ScenarioError, seed: u64);
 
     /// Whether [`Listener::checkpoint`] writes anything. A summary is expensive, and is otherwise not computed.
@@ -52,6 +52,6 @@ pub(crate) enum Novelty {
 
 /// A progress bar, or occasional lines in a log.
 pub(crate) trait Gauge {
-    /// Shows the position and the label of a bar, or else the elapsed time and the line.
+    /// Updates the display. A progress bar shows `position` and `label`, whereas a log gets `elapsed` and `line`.
     fn show(&mut self, position: u64, label: &str, elapsed: Duration, line: &str);
 }

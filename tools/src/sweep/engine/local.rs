@@ -1,4 +1,7 @@
-//! The runs that this host makes: a whole sweep, or one shard.
+//! Runs a whole sweep, or one shard, on this host.
+//!
+//! An *attempt* is one process's work on a shard. If the sweep has a results directory, an attempt continues from the
+//! totals that the previous one has saved.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -57,6 +60,14 @@ struct Attempt {
     errors: Vec<anyhow::Error>,
 }
 
+/// The totals that earlier attempts have left.
+enum Saved {
+    /// The shard has runs left to make.
+    Unfinished(Totals),
+    /// The shard has ended.
+    Ended(Totals),
+}
+
 impl Local<'_> {
     /// Makes the runs that the results directory does not have yet, and writes the bundles.
     ///
@@ -69,9 +80,10 @@ impl Local<'_> {
             self.say("without --results this shard is not saved, and cannot be merged\n");
         }
         let Attempt { totals, is_interrupted, errors } = match self.saved()? {
-            ControlFlow::Break(totals) => Attempt { totals, is_interrupted: false, errors: Vec::new() },
-            ControlFlow::Continue(totals) => self.attempt(totals)?,
+            Saved::Ended(totals) => Attempt { totals, is_interrupted: false, errors: Vec::new() },
+            Saved::Unfinished(totals) => self.attempt(totals)?,
         };
+
         let mut summary = Summary::new(self.definition, self.shard, totals);
         summary.interrupted = is_interrupted;
         summary.errors.extend(errors.iter().map(|error| format!("{error:#}")));
@@ -93,10 +105,10 @@ impl Local<'_> {
         self.batch.observer.say(text);
     }
 
-    /// The totals to go on from, or `Break` with those of a shard that has ended.
-    fn saved(&self) -> Result<ControlFlow<Totals, Totals>> {
+    /// Loads the totals of earlier attempts. They are empty if there are none, or if their file is damaged.
+    fn saved(&self) -> Result<Saved> {
         let index = self.part().index;
-        let none = ControlFlow::Continue(Totals::new(self.definition));
+        let none = Saved::Unfinished(Totals::new(self.definition));
         let Some(directory) = self.directory else { return Ok(none) };
         let (note, saved) = match directory.load(index)? {
             State::Missing => (String::new(), none),
@@ -105,9 +117,9 @@ impl Local<'_> {
                 (format!(": they are damaged ({why}), so all runs are repeated"), none)
             }
             State::Partial(totals) => {
-                (format!(": resuming after {}", text::count(totals.made(), "run")), ControlFlow::Continue(totals))
+                (format!(": resuming after {}", text::count(totals.made(), "run")), Saved::Unfinished(totals))
             }
-            State::Ended(totals) => (": all runs are already complete".to_owned(), ControlFlow::Break(totals)),
+            State::Ended(totals) => (": all runs are already complete".to_owned(), Saved::Ended(totals)),
         };
         self.say(&format!("results in {}{note}\n", directory.quoted()));
         Ok(saved)
@@ -141,35 +153,40 @@ impl Local<'_> {
         drop(progress);
         if let (Some(missed), Some(directory)) = (missed, self.directory) {
             checkpoints.save_partial(&tally.totals)?;
-            return Err(self.stop_for(&missed, directory));
+            return Err(self.request_missed_file(&missed, directory));
         }
 
-        // A host without workers has failed, and another attempt must not inherit that.
-        let is_saved = !tally.has_no_worker;
-        if is_saved {
+        // If this host could not start a worker, the totals contain that failure of the harness. They are then not
+        // saved, so that another attempt does not inherit it.
+        let may_save = !tally.has_no_worker;
+        let saved_before_confirming = if may_save {
             checkpoints.flush(&tally.totals);
-        }
-        let unconfirmed = if is_saved { checkpoints.save_partial(&tally.totals) } else { Ok(()) };
+            checkpoints.save_partial(&tally.totals)
+        } else {
+            Ok(())
+        };
         confirm::confirm(&mut tally, &runners, &stop.renewed());
+
         // What follows only adds to the verdict, and is not part of the cost of the sweep.
         meter.stop();
-        let is_wanted = !stop.is_interrupted() && is_saved;
-        let tried = if is_wanted { self.after_verdict(&mut tally.totals, &tasks, &plan) } else { Ok(()) };
+        let is_wanted = !stop.is_interrupted() && may_save;
+        let rerun = if is_wanted { self.after_verdict(&mut tally.totals, &tasks, &plan) } else { Ok(()) };
         if let (Some(error), Some(run)) = (tally.bad_scenario, &tally.totals.bad_scenario) {
             listener.bad_scenario(*error, run.seed);
         }
-        // A signal may have disturbed the confirmation, so the next attempt repeats that. Otherwise a signal that came
-        // after the last run has interrupted nothing.
+
+        // A signal may have disturbed the confirmation of the bugs, so the next attempt repeats that step. Without bugs
+        // or a next attempt, a signal that came after the last run has interrupted nothing.
         let is_unconfirmed = self.directory.is_some() && !tally.totals.bugs.by_identity.is_empty();
         let is_interrupted = stop.is_interrupted() && (tally.totals.made() < plan.total() || is_unconfirmed);
-        let saved = if !is_saved || is_interrupted {
-            unconfirmed
+        let saved = if !may_save || is_interrupted {
+            saved_before_confirming
         } else if written.is_ok() {
             checkpoints.save_final(&tally.totals)
         } else {
             checkpoints.save_partial(&tally.totals)
         };
-        let errors = [written, saved, tried].into_iter().filter_map(Result::err).collect();
+        let errors = [written, saved, rerun].into_iter().filter_map(Result::err).collect();
         Ok(Attempt { totals: checkpoints.current(&tally.totals), is_interrupted, errors })
     }
 
@@ -189,14 +206,18 @@ impl Local<'_> {
     }
 
     /// Asks for a file that the snapshot lacks, and returns the error with which the shard stops.
-    fn stop_for(&self, missed: &Missed, directory: &SweepDirectory) -> anyhow::Error {
+    fn request_missed_file(&self, missed: &Missed, directory: &SweepDirectory) -> anyhow::Error {
         let (scenario, file) = (&self.definition.scenarios[missed.scenario].path, missed.file.display());
         let title = format!("seed {} of `{scenario}` reads `{file}`, which was not copied for the shards", missed.seed);
         let help = "rerun the `cargo dst sweep` command, which copies the file and resumes the shard";
-        directory.save_missed(self.part().index, missed).err().unwrap_or_else(|| BadInput::error(title, help))
+        match directory.save_missed(self.part().index, missed) {
+            Ok(()) => BadInput::error(title, help),
+            Err(error) => error,
+        }
     }
 
-    /// Says the verdict if the summary will take longer, and reruns the bugs under other file systems.
+    /// Reruns the bugs under other file systems. If that or the bundles will delay the summary, prints the verdict
+    /// first.
     fn after_verdict(&self, totals: &mut Totals, tasks: &[Task<'_>], plan: &Plan) -> Result<()> {
         let has_bundles = self.listener.wants_bundles() && !totals.bugs.by_identity.is_empty();
         let next = match (totals.bugs.suspected() > 0, has_bundles) {
@@ -208,6 +229,7 @@ impl Local<'_> {
         let mut summary = Summary::new(self.definition, self.shard, totals.clone());
         summary.judge(self.minimums);
         self.say(&format!("{}; now {next}\n", summary.conclusion()));
+
         let Totals { bugs, rows, .. } = totals;
         let runs_of = |scenario: usize, most: usize| {
             (0..rows[scenario].counts.runs).take(most).filter_map(|nth| plan.run(scenario, nth)).collect()
@@ -247,12 +269,14 @@ struct Collector<'a> {
     taken: u64,
     /// The run at which the shard has stopped for lack of a file.
     missed: Option<Missed>,
+    /// The result of reporting the last failing run. An error ends the sweep.
     written: Result<()>,
 }
 
 impl pool::Consumer<RunResult> for Collector<'_> {
     fn take(&mut self, done: Done<RunResult>) -> ControlFlow<()> {
-        // An interruption may leave a gap, and a shard resumes after the number of its runs.
+        // An interruption may leave a gap in the jobs. A shard is resumed from the number of its runs alone, so no run
+        // after a gap may be counted.
         if self.local.directory.is_some() && done.job.index != self.taken {
             return ControlFlow::Break(());
         }
@@ -266,7 +290,7 @@ impl pool::Consumer<RunResult> for Collector<'_> {
             failed = Some((report, if is_new { Novelty::New } else { Novelty::Repeated }));
         });
         if let Some((report, novelty)) = failed {
-            // The files come first, so that whoever kills the sweep at the sight of a bug finds it there.
+            // The bug is saved before it is shown, so that it is in the files if the user kills the sweep on seeing it.
             if novelty == Novelty::New {
                 self.checkpoints.found(&self.tally.totals);
             }

@@ -10,7 +10,9 @@ use crate::sweep::totals::Cost;
 pub(super) struct Meter {
     before: Cost,
     began: Instant,
+    /// The CPU time that had been used when the attempt began.
     cpu: Duration,
+    /// The final cost, once the meter has been stopped.
     last_reading: OnceCell<Cost>,
 }
 

@@ -1,9 +1,14 @@
 //! Carries out a sweep, from its [`Options`] to its evaluated summary.
 //!
-//! `subjects` loads the scenarios. `local` makes the runs on this host, with `progress`, a `meter` of their cost, and a
-//! `checkpoint` for each new bug. `job` submits the shards to a cluster instead, with their `programs`, and `follow`
-//! waits for them. All that the user sees meanwhile goes to a `listener`. At the end, `symbols` names the code that
-//! the runs have reached.
+//! | module | contents |
+//! |---|---|
+//! | `subjects` | loads and validates the scenarios |
+//! | `local` | makes the runs on this host |
+//! | `progress`, `meter`, `checkpoint` | show the progress of these runs, measure their cost, and save their bugs |
+//! | `job`, `follow` | submit the shards to a cluster instead, and wait for them |
+//! | `programs` | copies the programs that the shards on a cluster need |
+//! | `listener` | the interface for everything that the user sees during a sweep |
+//! | `symbols` | names the code that the runs have reached, at the end |
 
 mod checkpoint;
 mod follow;
@@ -152,14 +157,17 @@ fn check_refresh(subjects: &[Subject<'_>]) -> Result<()> {
         let help = "specify files that `cargo dst replay --keep` wrote, or their directory";
         return Err(BadInput::error("--refresh expected a corpus entry among the scenarios, found none", help));
     }
-    entries.try_for_each(|entry| kept_run::destination(Path::new(entry.loaded.scenario.path())).map(drop))
+    for entry in entries {
+        kept_run::destination(Path::new(entry.loaded.scenario.path()))?;
+    }
+    Ok(())
 }
 
 /// Runs the rest of one shard of a sweep that another process has defined.
 ///
 /// # Errors
 ///
-/// If the sweep has no such shard, or is of another build or of other scenarios.
+/// If the sweep has no such shard, or belongs to another build or to other scenarios.
 pub(crate) fn resume(
     directory: &SweepDirectory,
     index: u64,

@@ -1,4 +1,4 @@
-//! Gives the shards on a cluster the programs of this host, and checks that their runs are those of this host.
+//! Gives the shards on a cluster the programs of this host, and checks that the copies run as the originals do.
 //!
 //! Only a run shows which libraries and commands a program uses. So a few trial runs on this host choose the files of
 //! the [snapshot](crate::catalog::snapshot), and a shard that needs another one leaves a note for the next submission.
@@ -49,23 +49,29 @@ impl Programs<'_> {
     ///
     /// # Errors
     ///
-    /// If a file cannot be copied, a scenario cannot be run, or its run with the copies is another one.
+    /// If a file cannot be copied, a scenario cannot be run, or it runs differently with the copies.
     pub(super) fn ship(&self) -> Result<()> {
         if self.scenarios().next().is_none() {
             return Ok(());
         }
         let directory = self.directory;
         self.batch.observer.say("copying the programs for the shards, after trial runs\n");
+
         let mut snapshot = Snapshot::open(&directory.path)?;
-        directory.definition.executables.iter().for_each(|(name, built)| snapshot.add_executable(name, built));
+        for (name, built) in &directory.definition.executables {
+            snapshot.add_executable(name, built);
+        }
         let samples = self.try_scenarios(&mut snapshot)?;
         self.add_missed(&mut snapshot)?;
         snapshot.list_neighbours();
         let mounts = self.scenarios().flat_map(|index| &self.subjects[index].loaded.entry.description.mounts);
-        mounts.collect::<BTreeSet<&PathBuf>>().into_iter().for_each(|mount| snapshot.add_mount(mount));
+        for mount in mounts.collect::<BTreeSet<&PathBuf>>() {
+            snapshot.add_mount(mount);
+        }
         snapshot.write()?;
         directory.forget_missed();
 
+        // Switch this process to the copies for the check, and back again even if the check fails.
         let originals = Executables::provided();
         snapshot.into_executables()?.provide();
         let checked = self.check_samples(&samples);
@@ -73,14 +79,16 @@ impl Programs<'_> {
         checked
     }
 
-    /// Adds the files of the first runs of each scenario. Returns one of the runs of each.
+    /// Makes the trial runs, and adds the files that they use. Returns the first finished run of each scenario.
     fn try_scenarios(&self, snapshot: &mut Snapshot) -> Result<Vec<(Run, Box<Report>)>> {
         let plan = self.directory.definition.plan(Shard::WHOLE);
         self.batch.with_runner(&self.tasks(), |runner| {
-            let sample = |scenario| {
-                let (mut sample, mut problem) = (None, String::new());
+            let mut samples = Vec::new();
+            for scenario in self.scenarios() {
+                let mut sample = None;
+                let mut problem = String::new();
                 for run in (0..TRIALS).filter_map(|nth| plan.run(scenario, nth)) {
-                    // Unlike a plain run, this one also reports the files that it has only found.
+                    // Unlike a plain run, this one also reports the files that were looked up but not read.
                     match runner.freeze(run) {
                         Ok(report) => {
                             snapshot.add_run(&report);
@@ -91,13 +99,14 @@ impl Programs<'_> {
                 }
                 let title =
                     format!("a trial run must show which files the programs use, but no trial run finished: {problem}");
-                sample.ok_or_else(|| BadInput::error(title, "sweep this scenario without --on first"))
-            };
-            self.scenarios().map(sample).collect()
+                samples.push(sample.ok_or_else(|| BadInput::error(title, "sweep this scenario without --on first"))?);
+            }
+            Ok(samples)
         })
     }
 
-    /// Adds the files that shards have missed, and all others of those runs, such as the libraries of a command.
+    /// Adds the files that shards have missed, and all other files that those runs use, such as the libraries of a
+    /// command.
     fn add_missed(&self, snapshot: &mut Snapshot) -> Result<()> {
         self.batch.with_runner(&self.tasks(), |runner| {
             for missed in self.directory.missed() {
@@ -106,7 +115,9 @@ impl Programs<'_> {
                 }
                 let run = Run { scenario: missed.scenario, seed: missed.seed };
                 // A run that ends its process has no report, and gets its files one at a time.
-                runner.freeze(run).iter().for_each(|report| snapshot.add_run(report));
+                if let Ok(report) = runner.freeze(run) {
+                    snapshot.add_run(&report);
+                }
                 snapshot.add_file(&missed.file);
                 if !snapshot.has(&missed.file) {
                     let title = format!("{} needs `{}`, which cannot be read", self.name(run), missed.file.display());
@@ -117,7 +128,7 @@ impl Programs<'_> {
         })
     }
 
-    /// Repeats runs with the copies.
+    /// Repeats trial runs with the copies, and checks that their digests are unchanged.
     fn check_samples(&self, samples: &[(Run, Box<Report>)]) -> Result<()> {
         self.batch.with_runner(&self.tasks(), |runner| {
             for (run, report) in samples {
@@ -165,6 +176,8 @@ impl Programs<'_> {
             }
             ControlFlow::Continue(())
         });
-        errors.extend(repeated.err().map(|error| format!("cannot reproduce the bugs on this host: {error:#}")));
+        if let Err(error) = repeated {
+            errors.push(format!("cannot reproduce the bugs on this host: {error:#}"));
+        }
     }
 }

@@ -25,7 +25,8 @@ fn warn<'a>(scenarios: impl Iterator<Item = &'a Loaded<'a>>, observer: &dyn Obse
     if let Some(first) = warnings.next() {
         observer.say(&format!("{}\n", first.render(true)));
     }
-    if let more @ 1.. = warnings.count() {
+    let more = warnings.count();
+    if more > 0 {
         let more = text::count(more as u64, "more scenario");
         observer.say(&format!("`cargo dst check` shows the warnings of {more}\n"));
     }
@@ -49,7 +50,10 @@ pub(super) fn named<'a>(
     let ordinary = subjects.iter().map(|subject| &subject.loaded).filter(|loaded| loaded.kept_run().is_none());
     warn(ordinary.clone(), observer);
     for Loaded { scenario, replay, .. } in ordinary {
-        if let Some(replay) = replay.as_ref().filter(|replay| planted.is_empty() && !replay.planted.is_empty()) {
+        if let Some(replay) = replay
+            && planted.is_empty()
+            && !replay.planted.is_empty()
+        {
             let (path, flags) = (scenario.path(), text::planted_flags(&replay.planted));
             observer.say(&format!("a sweep ignores `[replay]` of {path}; for its planted bugs add{flags}\n"));
         }
@@ -63,9 +67,10 @@ pub(super) fn named<'a>(
     if let Some(name) = not_planted.chain(without_scenario).next() {
         let has_it = registry.entries().iter().filter(|entry| entry.planted_info(name).is_some());
         let systems: Vec<&str> = has_it.map(|entry| entry.description.name.as_str()).collect();
-        let help = match systems.is_empty() {
-            true => "specify a planted bug, not a mutation".to_owned(),
-            false => format!("it is a bug of {}; specify a scenario of that system", systems.join(" and of ")),
+        let help = if systems.is_empty() {
+            "specify a planted bug, not a mutation".to_owned()
+        } else {
+            format!("it is a bug of {}; specify a scenario of that system", systems.join(" and of "))
         };
         return Err(BadInput::error(format!("none of these scenarios can trigger the planted bug `{name}`"), help));
     }
@@ -76,7 +81,7 @@ pub(super) fn named<'a>(
     Ok(subjects)
 }
 
-/// Whose files the programs of another process's sweep use.
+/// The files that programs use when this process continues a sweep that another process has defined.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Files {
     /// Those of this host.
@@ -149,6 +154,8 @@ pub(super) fn executables(subjects: &[Subject<'_>], observer: &dyn Observer) -> 
     executables::identify(executables::prepare(subjects.iter().map(|subject| subject.loaded.entry.system), observer)?)
 }
 
+/// Loads scenarios with their planted bugs. A frozen run or a corpus entry names its own, and any other scenario gets
+/// those of the request that its system has.
 fn load<'a>(paths: &[PathBuf], request: &Request, registry: &'a Registry<'_>) -> Result<Vec<Subject<'a>>> {
     let subject = |loaded: Loaded<'a>| {
         let planted = if let Some(frozen) = &loaded.frozen {

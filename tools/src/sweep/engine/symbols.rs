@@ -41,6 +41,7 @@ pub(super) fn add_code_coverage(summary: &mut Summary, definition: &Definition, 
     all.sort_by(|one, other| one.path.cmp(&other.path));
 }
 
+/// Loads the map of an executable from the store, or else reads it from the executable.
 fn code_map(hash: &str, path: &Path, store: Store<'_>) -> Result<CodeMap> {
     if let Store::Shard(directory) | Store::Merged(directory) = store
         && let Some(map) = directory.load_code_map(hash)

@@ -35,7 +35,8 @@ impl SweepDirectory {
     ///
     /// If the file cannot be written.
     pub(crate) fn save_code_map(&self, map: &CodeMap) -> Result<()> {
-        let (file, mut gzip) = (self.code_map_file(&map.hash), GzEncoder::new(Vec::new(), Compression::fast()));
+        let file = self.code_map_file(&map.hash);
+        let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
         gzip.write_all(&bincode::options().serialize(map)?)?;
         files::replace(&file, gzip.finish()?).with_context(|| format!("cannot write `{}`", file.display()))
     }

@@ -1,4 +1,5 @@
-//! Finds the sweep that a command means. It never guesses: the verdict of another sweep would be a wrong verdict.
+//! Finds the sweep that a command refers to in a results directory. An ambiguity is an error, because guessing could
+//! report the verdict of another sweep.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -11,7 +12,7 @@ use crate::base::build::{Build, Revision};
 use crate::base::exit::BadInput;
 use crate::base::text;
 
-/// An error names at most so many sweeps.
+/// An error names at most this many sweeps.
 const LISTED: usize = 5;
 
 /// The directories of the sweeps in a results directory, sorted.
@@ -20,6 +21,7 @@ const LISTED: usize = 5;
 ///
 /// If the directory cannot be read.
 pub(crate) fn all(results: &Path) -> Result<Vec<PathBuf>> {
+    // The results directory must be readable, but it need not have any sweeps yet.
     let entries = fs::read_dir(results).and_then(|_| match fs::read_dir(results.join(SWEEPS)) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
         entries => entries?.map(|entry| Ok(entry?.path())).collect(),
@@ -33,7 +35,8 @@ pub(crate) fn all(results: &Path) -> Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// The sweep in the directory `named`. In a results directory, that is the only sweep of this build with this label.
+/// Opens the sweep that the user has named. `named` is either the directory of a sweep, or a results directory that has
+/// exactly one sweep of this build with this label.
 ///
 /// # Errors
 ///
@@ -41,56 +44,69 @@ pub(crate) fn all(results: &Path) -> Result<Vec<PathBuf>> {
 pub(crate) fn one(named: &Path, label: Option<&str>) -> Result<SweepDirectory> {
     let is_named = named.join(DEFINITION).exists();
     let paths = if is_named { vec![named.to_owned()] } else { all(named)? };
-    let (build, commit) = (Build::this(), Revision::here().commit);
-    let (mut sweeps, mut unreadable) = (Vec::new(), None);
+    let build = Build::this();
+    let commit = Revision::here().commit;
+
+    let mut sweeps = Vec::new();
+    let mut unreadable = None;
     for path in paths {
-        // A sweep of another commit is not the one that is meant.
+        // An unreadable sweep is ignored if its name shows that it belongs to another commit.
         let may_be_meant =
             is_named || path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(&prefix(&commit)));
         match SweepDirectory::open(&path) {
             Ok(sweep) => sweeps.push(sweep),
-            Err(error) => unreadable = unreadable.or(may_be_meant.then_some(error)),
+            Err(error) if may_be_meant && unreadable.is_none() => unreadable = Some(error),
+            Err(_) => {}
         }
     }
     sweeps.retain(|sweep| label.is_none() || sweep.definition.request.label.as_deref() == label);
-    if let Some(error) = unreadable.filter(|_| label.is_none() || sweeps.is_empty()) {
+    // The unreadable sweep may be the intended one, unless the label has selected another.
+    if let Some(error) = unreadable
+        && (label.is_none() || sweeps.is_empty())
+    {
         return Err(error);
     }
+
     let with_label = label.map_or(String::new(), |label| format!(" with the label {}", text::quoted(label)));
     let place = format!("{with_label} in `{}`", named.display());
     if sweeps.is_empty() {
         let help = "pass this directory to each shard with `--results`, or copy the shards' directories into it";
         return Err(BadInput::error(format!("expected a sweep{place}, found none"), help));
     }
+
     let is_ours =
         |sweep: &SweepDirectory| sweep.revision.commit == commit && sweep.definition.build.difference(&build).is_none();
     let (mut ours, others): (Vec<_>, Vec<_>) = sweeps.into_iter().partition(|sweep| is_named || is_ours(sweep));
     match ours.len() {
         0 => {
-            let other = &others[others.len() - 1];
-            Err(choose(
-                format!("expected a sweep of this build{place}, found others: {}", unlike(&build, &commit, other)),
-                &others,
-            ))
+            let difference = build_difference(&build, &commit, &others[others.len() - 1]);
+            Err(ask_to_choose(format!("expected a sweep of this build{place}, found others: {difference}"), &others))
         }
-        1 => others.iter().try_for_each(|other| reject_stray(&ours[0], other)).map(|()| ours.remove(0)),
+        1 => {
+            let sweep = ours.remove(0);
+            for other in &others {
+                reject_stray(&sweep, other)?;
+            }
+            Ok(sweep)
+        }
         n => {
-            let [one, other] = [0, n - 1].map(|at| ours[at].definition.runs_identity());
+            let one = ours[0].definition.runs_identity();
+            let other = ours[n - 1].definition.runs_identity();
             let differing = one.keys().chain(other.keys()).find(|key| one.get(*key) != other.get(*key));
             let differing = differing.map_or(String::new(), |what| format!(", which differ in {what}"));
-            Err(choose(format!("expected one sweep of this build{place}, found {n}{differing}"), &ours))
+            Err(ask_to_choose(format!("expected one sweep of this build{place}, found {n}{differing}"), &ours))
         }
     }
 }
 
-/// Why a sweep is not of this build and commit.
-fn unlike(build: &Build, commit: &str, sweep: &SweepDirectory) -> String {
+/// Describes how the build or the commit of a sweep differs from the given ones.
+fn build_difference(build: &Build, commit: &str, sweep: &SweepDirectory) -> String {
     let commits = || format!("expected commit {commit}, found {}", sweep.revision.commit);
     build.difference(&sweep.definition.build).unwrap_or_else(commits)
 }
 
 /// The error that asks to name one of these sweeps.
-fn choose(title: String, sweeps: &[SweepDirectory]) -> anyhow::Error {
+fn ask_to_choose(title: String, sweeps: &[SweepDirectory]) -> anyhow::Error {
     let mut sweeps: Vec<&SweepDirectory> = sweeps.iter().collect();
     sweeps.sort_by_cached_key(|sweep| std::cmp::Reverse(fs::metadata(&sweep.path).and_then(|it| it.modified()).ok()));
     let line = |sweep: &&SweepDirectory| {
@@ -109,8 +125,12 @@ fn reject_stray(ours: &SweepDirectory, other: &SweepDirectory) -> Result<()> {
         return Ok(());
     }
     let (here, there) = (ours.begun(), other.begun());
-    let Some(index) = there.first().filter(|_| here.is_disjoint(&there)) else { return Ok(()) };
-    let difference = unlike(&ours.definition.build, &ours.revision.commit, other);
+    // If both have begun the same shard, they are two separate sweeps.
+    if !here.is_disjoint(&there) {
+        return Ok(());
+    }
+    let Some(index) = there.first() else { return Ok(()) };
+    let difference = build_difference(&ours.definition.build, &ours.revision.commit, other);
     let title = format!("shard {index} in `{}` belongs to a different build: {difference}", other.path.display());
     Err(BadInput::error(title, format!("run it with this build: cargo dst resume {} {index}", ours.quoted())))
 }

@@ -40,8 +40,10 @@ impl SweepDirectory {
         self.begun().into_iter().filter_map(read).collect()
     }
 
-    /// Removes the notes. One that stays only costs a run at the next submission.
+    /// Removes the notes. Errors are ignored, since a leftover note costs at most one run at the next submission.
     pub(crate) fn forget_missed(&self) {
-        self.begun().into_iter().for_each(|index| _ = fs::remove_file(self.note(index)));
+        for index in self.begun() {
+            let _ = fs::remove_file(self.note(index));
+        }
     }
 }

@@ -5,7 +5,7 @@
 //!   sweeps/2b74dca8-1f3a9c0e55d2/    a sweep, named by its commit and by a hash of its definition
 //!     sweep.json                     the definition
 //!     1.done                         the totals of a shard that has ended
-//!     2.part                         the totals so far of a shard that is running, or was cut
+//!     2.part                         the totals so far of a shard that is running, or was interrupted
 //!     code-9f2c….map                 with `--coverage`: the functions and source lines of an executable
 //!     logs/, dst                     on Slurm: the output of the tasks, and the program that they run
 //!     programs.json, root/           on a cluster: the snapshot of the files that the scenarios' programs need
@@ -60,7 +60,7 @@ struct Stored {
     definition: Definition,
 }
 
-/// How the names of a commit's sweeps begin.
+/// The prefix that the names of all sweeps of a commit share.
 fn prefix(commit: &str) -> String {
     commit.chars().filter(char::is_ascii_alphanumeric).take(8).chain(['-']).collect()
 }
@@ -69,7 +69,9 @@ impl Stored {
     fn name(&self) -> String {
         let Stored { revision, definition, .. } = self;
         let identity = json!([revision.commit, definition.build.identity(), definition.runs_identity()]).to_string();
-        format!("{}{:012x}", prefix(&revision.commit), XxHash3_64::oneshot(identity.as_bytes()) >> 16)
+        // The upper 48 bits make twelve hexadecimal digits.
+        let hash = XxHash3_64::oneshot(identity.as_bytes()) >> 16;
+        format!("{}{hash:012x}", prefix(&revision.commit))
     }
 
     fn at(self, path: PathBuf) -> SweepDirectory {
@@ -93,7 +95,8 @@ impl SweepDirectory {
             ));
         }
         let stored = Stored { format: FORMAT, revision: Revision::here(), definition };
-        let (path, text) = (results.join(SWEEPS).join(stored.name()), serde_json::to_string(&stored)? + "\n");
+        let path = results.join(SWEEPS).join(stored.name());
+        let text = serde_json::to_string(&stored)? + "\n";
         match fs::create_dir_all(&path).and_then(|()| files::replace(&path.join(DEFINITION), text)) {
             Ok(_) => Ok(stored.at(path)),
             Err(error) => {
@@ -122,11 +125,14 @@ impl SweepDirectory {
             let title = format!("`{}` is damaged: {why}", file.display());
             BadInput::error(title, "rerun the `cargo dst sweep` command that wrote it, or remove its directory")
         };
+
+        // The version is read alone first, since the rest of another format may not parse.
         let Format { format } = serde_json::from_slice(&text).map_err(|error| damaged(&error))?;
         if format != FORMAT {
             let title = format!("expected results of format {FORMAT}, found format {format} in `{}`", file.display());
             return Err(BadInput::error(title, "use the version of `dst` that wrote them, or remove their directory"));
         }
+
         let stored: Stored = serde_json::from_slice(&text).map_err(|error| damaged(&error))?;
         let Definition { request, scenarios, .. } = &stored.definition;
         if !(1..=MAX_SHARDS).contains(&request.shards)

@@ -1,4 +1,5 @@
-//! The directory `records`: a small record of each sweep. It needs nothing else in the results directory.
+//! Writes and reads the directory `records`, which has a small record of each sweep for the trends. A record is
+//! self-contained, so it stays usable after the directory of its sweep has been removed.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,16 +23,19 @@ const RECORDS: &str = "records";
 /// The name of that directory in earlier versions.
 const OLD_RECORDS: &str = "history";
 
-/// So many bugs of a sweep keep a long explanation. The others keep [`SHORT_BYTES`].
+/// The number of bugs of a sweep that keep a long explanation. That of the others is cut to [`SHORT_BYTES`].
 const EXPLAINED: usize = 10;
 const SHORT_BYTES: usize = 200;
 
 impl SweepDirectory {
     /// Records the evaluated summary of the whole sweep, and adds to it what the earlier records say. This never
-    /// changes the verdict: what goes wrong is a warning.
+    /// changes the verdict: any error becomes a warning.
     pub(crate) fn add_to_trends(&self, summary: &mut Summary) {
         let (Some(results), Some(record)) = (self.results(), self.record(summary)) else { return };
-        let (directory, mut warnings) = (results.join(RECORDS), Vec::new());
+        let directory = results.join(RECORDS);
+        let mut warnings = Vec::new();
+
+        // An existing record of this sweep is kept if it is the same, or is more complete than the new one.
         let file = directory.join(format!("{}.json", self.name));
         let kept = read(&file).ok().filter(|old| *old == record || !record.replaces(old));
         let write = || {
@@ -43,18 +47,22 @@ impl SweepDirectory {
         {
             warnings.push(format!("this sweep is not recorded: cannot write `{}`: {error}", file.display()));
         }
+
         let mut records = read_all(&directory, &mut warnings);
         records.insert(self.name.clone(), kept.unwrap_or_else(|| record.clone()));
         summary.trends = Some(Context::new(&record, records.into_values().collect(), warnings));
     }
 
-    /// `None` for a sweep without a run.
+    /// Reduces a summary to its record. Returns `None` for a sweep without a run.
     fn record(&self, summary: &Summary) -> Option<Record> {
+        if summary.counts.runs == 0 {
+            return None;
+        }
         let request = &self.definition.request;
         let has_harness_error = summary.nondeterministic + summary.harness_failures > 0;
         let is_clean = summary.counts.passed == summary.counts.runs && !has_harness_error;
         let may_stop = !matches!(request.stop_after, StopAfter::Never) && !is_clean;
-        (summary.counts.runs > 0).then(|| Record {
+        Some(Record {
             format: FORMAT,
             sweep: self.name.clone(),
             revision: self.revision.clone(),
@@ -63,7 +71,7 @@ impl SweepDirectory {
             label: request.label.clone(),
             first_seed: summary.first_seed,
             partial: summary.is_cut(),
-            stopped: may_stop && !summary.complete || summary.bad_scenario.is_some(),
+            stopped: (may_stop && !summary.complete) || summary.bad_scenario.is_some(),
             harness_failures: summary.harness_failures + summary.nondeterministic,
             planted: request.planted.clone(),
             canaries: summary.canaries.iter().map(|search| (search.name.clone(), search.found)).collect(),
@@ -85,8 +93,10 @@ fn systems(summary: &Summary) -> BTreeMap<String, System> {
         let later = summary.only_later.iter().filter(|later| later.system == *name);
         system.only_later = later.map(|later| record::key(&later.signature)).collect();
     }
+
+    // Several failures may share a signature. The first one provides the replay command and the explanation, so the
+    // reproducible ones come first, and among them the shortest.
     let mut failures: Vec<_> = summary.failures.iter().collect();
-    // The first failure of a signature stands for it.
     failures.sort_by_key(|failure| (!failure.repeats, failure.events));
     for (index, failure) in failures.into_iter().enumerate() {
         let bytes = if index < EXPLAINED { text::EXCERPT_BYTES } else { SHORT_BYTES };
@@ -96,11 +106,15 @@ fn systems(summary: &Summary) -> BTreeMap<String, System> {
             replay: failure.repeats.then(|| failure.replay.clone()),
             explanation: text::clipped(bytes, &failure.explanation),
         });
-        failure.scenarios.iter().for_each(|(path, runs)| *bug.scenarios.entry(path.clone()).or_default() += runs);
+        for (path, runs) in &failure.scenarios {
+            *bug.scenarios.entry(path.clone()).or_default() += runs;
+        }
     }
     systems
 }
 
+/// The record of one scenario. `is_alone` says that the sweep has no other scenario of its system, in which case it
+/// cannot tell whether the scenario is redundant.
 fn scenario(row: &ScenarioRow, is_alone: bool) -> Scenario {
     let known = row.counters.keys().filter_map(|name| name.strip_prefix(KNOWN)).map(record::key);
     // A run that tested nothing is not evidence that a bug is fixed.
@@ -169,7 +183,8 @@ fn add(records: &mut BTreeMap<String, Record>, record: Record) {
 ///
 /// If the directory cannot be read, or has no sweep with a run.
 pub(crate) fn load(results: &Path) -> Result<Trends> {
-    let (sweeps, mut warnings) = (find::all(results)?, Vec::new());
+    let sweeps = find::all(results)?;
+    let mut warnings = Vec::new();
     let mut records = read_all(&results.join(RECORDS), &mut warnings);
     for path in sweeps {
         let recorded = path.file_name().and_then(|name| records.get(name.to_str()?));
@@ -185,6 +200,7 @@ pub(crate) fn load(results: &Path) -> Result<Trends> {
             }
         }
     }
+
     let why = warnings.first().map_or(String::new(), |warning| format!(": {warning}"));
     Trends::new(records.into_values().collect(), warnings).ok_or_else(|| {
         let title = format!("expected the results of a sweep in `{}`, found none{why}", results.display());

@@ -1,8 +1,9 @@
-//! The files of shards: bincode in gzip, whose checksum detects a file that was cut or damaged.
+//! Saves and loads the totals of shards. A file is bincode in gzip, whose checksum detects truncation and damage.
 //!
-//! A file holds the totals of the first runs of each scenario, never with a gap. So any file is a state to resume
-//! from, and two attempts of one shard can replace each other's. An attempt that ends writes a file of another name,
-//! which takes precedence. But with a time budget two attempts differ in length, so the one with more bugs comes first.
+//! A file holds the totals of the first runs of each scenario, never with a gap. So any file is a valid state to resume
+//! from, and two attempts at one shard can safely replace each other's files. An attempt that ends writes a `.done`
+//! file, which normally takes precedence over the `.part` file. With a time budget, however, two attempts make
+//! different numbers of runs. So that no bug is lost, the file with more bugs always takes precedence.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -30,10 +31,10 @@ const PART: &str = "part";
 /// The most bytes of a [`Head`].
 const HEAD_BYTES: u64 = 256;
 
-/// A summary has a line for so many unfinished shards.
+/// The most unfinished shards that get a line of their own in a summary.
 const LISTED: usize = 5;
 
-/// The start of a file.
+/// The header of a shard's file, which can be read without decoding the totals after it.
 #[derive(Clone, Serialize, Deserialize)]
 struct Head {
     sweep: String,
@@ -49,7 +50,7 @@ pub(crate) enum State<T> {
     Missing,
     /// Its file cannot be read, for this reason. The shard starts again.
     Damaged(String),
-    /// It is running, or was cut.
+    /// It is running, or was interrupted.
     Partial(T),
     /// It has made its runs, or has stopped by a limit of its own.
     Ended(T),
@@ -66,28 +67,41 @@ impl SweepDirectory {
         files.filter_map(|file| file.path().file_stem()?.to_str()?.parse().ok()).collect()
     }
 
-    /// Saves the totals of a shard, unless those of another attempt take precedence.
+    /// Saves the totals of a shard that has not ended, unless those of another attempt take precedence.
     ///
     /// # Errors
     ///
     /// If the file cannot be written. The previous file is then unchanged.
-    pub(crate) fn save(&self, index: u64, totals: &Totals, has_ended: bool) -> Result<()> {
-        let (done, part) = (self.file(index, DONE), self.file(index, PART));
+    pub(crate) fn save_partial(&self, index: u64, totals: &Totals) -> Result<()> {
+        self.save(index, totals, PART)
+    }
+
+    /// Saves the totals of a shard that has ended, unless those of another attempt take precedence.
+    ///
+    /// # Errors
+    ///
+    /// As [`SweepDirectory::save_partial`].
+    pub(crate) fn save_final(&self, index: u64, totals: &Totals) -> Result<()> {
+        self.save(index, totals, DONE)
+    }
+
+    fn save(&self, index: u64, totals: &Totals, extension: &str) -> Result<()> {
         let bugs = totals.bugs.by_identity.len();
         match self.read(index, |gzip| head(gzip).map(|head| (head.clone(), head))) {
             Ok(State::Ended(other)) if other.bugs >= bugs => return Ok(()),
             Ok(State::Partial(other)) if other.bugs > bugs => return Ok(()),
             _ => {}
         }
+
         let head = Head { sweep: self.name.clone(), index, counts: totals.counts, bugs };
         let mut gzip = GzEncoder::new(Vec::new(), Compression::default());
         gzip.write_all(&bincode::options().serialize(&(head, totals))?)?;
-        let file = if has_ended { &done } else { &part };
-        files::replace(file, gzip.finish()?)
+        let file = self.file(index, extension);
+        files::replace(&file, gzip.finish()?)
             .with_context(|| format!("cannot write the results to `{}`", file.display()))?;
-        if has_ended {
-            // If it stays, the final file takes precedence.
-            let _ = fs::remove_file(part);
+        if extension == DONE {
+            // If the partial file cannot be removed, the final one still takes precedence.
+            let _ = fs::remove_file(self.file(index, PART));
         }
         Ok(())
     }
@@ -98,12 +112,15 @@ impl SweepDirectory {
     ///
     /// If one cannot be removed.
     pub(crate) fn discard(&self, index: u64) -> Result<()> {
-        [DONE, PART].map(|extension| self.file(index, extension)).iter().try_for_each(|file| {
-            match fs::remove_file(file) {
-                Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-                removed => removed.with_context(|| format!("cannot remove `{}`", file.display())),
+        for extension in [DONE, PART] {
+            let file = self.file(index, extension);
+            if let Err(error) = fs::remove_file(&file)
+                && error.kind() != ErrorKind::NotFound
+            {
+                return Err(error).with_context(|| format!("cannot remove `{}`", file.display()));
             }
-        })
+        }
+        Ok(())
     }
 
     /// The totals of a shard.
@@ -131,7 +148,8 @@ impl SweepDirectory {
     /// Reads the file of a shard that takes precedence.
     fn read<T>(&self, index: u64, decode: impl Fn(GzDecoder<File>) -> bincode::Result<(Head, T)>) -> Result<State<T>> {
         let (mut state, mut most_bugs) = (State::Missing, 0);
-        // In this order, because a shard that ends meanwhile removes its partial file last.
+        // A shard that ends writes its final file before it removes the partial one. Reading them in this order thus
+        // finds at least one of them, even if the shard ends meanwhile.
         for extension in [PART, DONE] {
             let file = self.file(index, extension);
             let (head, value) = match File::open(&file).map(GzDecoder::new).map(&decode) {
@@ -166,7 +184,8 @@ impl SweepDirectory {
     ///
     /// As [`SweepDirectory::load`].
     pub(crate) fn merge(&self) -> Result<Summary> {
-        let (mut sum, of) = (Totals::new(&self.definition), self.definition.request.shards);
+        let of = self.definition.request.shards;
+        let mut sum = Totals::new(&self.definition);
         let mut unfinished = Vec::new();
         for index in 1..=of {
             match self.load(index)? {
@@ -180,6 +199,7 @@ impl SweepDirectory {
                 State::Ended(totals) => sum.add(totals),
             }
         }
+
         let mut summary = Summary::new(&self.definition, None, sum);
         let line = |(index, what): &(u64, String)| {
             format!("shard {index} of {of} {what}: cargo dst resume {} {index}", self.quoted())
@@ -207,7 +227,7 @@ mod tests {
 
     use super::*;
 
-    /// The totals of so many runs, with a bug or without.
+    /// The totals of `runs` runs, with or without a bug.
     fn totals(runs: u64, has_bug: bool) -> Totals {
         let best = json!({
             "scenario": 0, "seed": 0, "events": 0, "digest": "", "kind": "Runaway", "signature": "", "at_ns": 0,
@@ -219,7 +239,8 @@ mod tests {
         totals
     }
 
-    /// The runs that count and whether they are final, after saves of runs, a bug and an end.
+    /// Makes each save, given as `(runs, has_bug, has_ended)`, and loads the shard. Returns its number of runs and
+    /// whether it has ended.
     fn after(saves: &[(u64, bool, bool)]) -> (u64, bool) {
         let request = json!({
             "shards": 1, "planted": [], "canaries": [], "known": [], "verify": false, "stop_after": "never", "limits": {},
@@ -227,9 +248,9 @@ mod tests {
         let definition = json!({ "build": { "commit": "", "executable": "" }, "request": request, "scenarios": [] });
         let results = tempfile::tempdir().unwrap();
         let directory = SweepDirectory::create(results.path(), from_value(definition).unwrap()).unwrap();
-        saves
-            .iter()
-            .for_each(|&(runs, has_bug, has_ended)| directory.save(1, &totals(runs, has_bug), has_ended).unwrap());
+        for &(runs, has_bug, has_ended) in saves {
+            directory.save(1, &totals(runs, has_bug), if has_ended { DONE } else { PART }).unwrap();
+        }
         match directory.load(1).unwrap() {
             State::Ended(totals) => (totals.counts.runs, true),
             State::Partial(totals) => (totals.counts.runs, false),
