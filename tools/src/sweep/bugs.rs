@@ -1,4 +1,4 @@
-//! Distinct bugs: failures are grouped by system and identity.
+//! Groups the failing runs of a sweep into distinct bugs. Failures with the same system and identity count as one bug.
 
 use std::collections::BTreeMap;
 
@@ -15,16 +15,16 @@ use crate::exec::worker::task::Task;
 /// A bug, and the shortest run that shows it.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Bug {
-    /// In how many runs it was the earliest violation.
+    /// The number of runs in which this bug was the earliest violation.
     pub count: u64,
-    /// In how many runs of which scenarios, by their index.
+    /// The number of these runs in each scenario, by the index of the scenario.
     pub scenarios: BTreeMap<usize, u64>,
     /// The run with the fewest events; on a tie, the first.
     pub best: Example,
     /// The first few runs, as seed and scenario index.
     pub examples: Vec<(u64, usize)>,
-    /// The first runs with it, until they are rerun under other file systems. `None` if some run shows it without any
-    /// lost data.
+    /// The first failing runs, which are to be rerun under other file systems. The list is emptied after the reruns.
+    /// It is `None` if some run shows the bug without any lost data, since the file system is then not the cause.
     suspects: Option<Vec<Suspect>>,
     /// The result of these reruns.
     pub file_systems: Option<FileSystems>,
@@ -34,21 +34,29 @@ impl Bug {
     /// Adds other runs with the same bug.
     fn add(&mut self, other: Bug) {
         self.count += other.count;
-        other.scenarios.into_iter().for_each(|(scenario, runs)| *self.scenarios.entry(scenario).or_default() += runs);
+        for (scenario, runs) in other.scenarios {
+            *self.scenarios.entry(scenario).or_default() += runs;
+        }
+
         self.examples.extend(other.examples);
         self.examples.sort_unstable();
         self.examples.truncate(EXAMPLES);
-        self.suspects = self.suspects.take().zip(other.suspects).map(|(mut suspects, more)| {
+
+        if let (Some(suspects), Some(more)) = (&mut self.suspects, other.suspects) {
             suspects.extend(more);
             suspects.sort_unstable();
             suspects.truncate(TRIALS);
-            suspects
-        });
-        let found = self.file_systems.take().into_iter().chain(other.file_systems).filter(|_| self.suspects.is_some());
-        self.file_systems = found.reduce(|mut sum, more| {
-            sum.add(more);
-            sum
-        });
+            match (&mut self.file_systems, other.file_systems) {
+                (Some(sum), Some(more)) => sum.add(more),
+                (None, more) => self.file_systems = more,
+                (Some(_), None) => {}
+            }
+        } else {
+            // Some run shows the bug without any lost data, so the file system does not matter.
+            self.suspects = None;
+            self.file_systems = None;
+        }
+
         let cost = |example: &Example| (example.events, example.seed, example.scenario);
         if cost(&other.best) < cost(&self.best) {
             self.best = other.best;
@@ -71,7 +79,7 @@ pub(crate) struct Example {
     pub kind: FailureKind,
     /// The signature of that kind.
     pub signature: String,
-    /// When the failure came.
+    /// The virtual time of the failure.
     pub at_ns: u64,
     /// The oracle's explanation.
     pub explanation: String,
@@ -82,27 +90,28 @@ pub(crate) struct Example {
 /// How many examples are kept besides the best one.
 const EXAMPLES: usize = 5;
 
-/// The bugs that a sweep has found, by system and identity. Its size depends on how many there are, not on how many
-/// runs.
+/// The bugs that a sweep has found. The size of this value depends on the number of bugs, not on the number of runs.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Bugs {
-    /// By system and identity.
+    /// The bugs, by system and identity.
     pub by_identity: BTreeMap<(String, String), Bug>,
     /// The number of runs with each secondary violation, by system and signature.
     pub also: BTreeMap<(String, String), u64>,
 }
 
 impl Bugs {
-    /// Takes the failures of a run. Returns whether its bug was not known before.
+    /// Adds the failures of a run. Returns whether the run shows a new bug.
     pub(crate) fn add_run(&mut self, scenario: usize, subject: &Subject<'_>, report: &Report) -> bool {
         let Some(failure) = &report.failure else { return false };
         let key = |signature: &str| (report.system.clone(), signature.to_owned());
+
         let mut others: Vec<&str> = report.later_failures.iter().map(|also| also.signature.as_str()).collect();
         others.sort_unstable();
         others.dedup();
         for other in others.into_iter().filter(|other| *other != failure.signature) {
             *self.also.entry(key(other)).or_default() += 1;
         }
+
         let best = Example {
             scenario,
             seed: report.seed,
@@ -130,16 +139,19 @@ impl Bugs {
         for (key, bug) in other.by_identity {
             self.insert(key, bug);
         }
-        other.also.into_iter().for_each(|(key, runs)| *self.also.entry(key).or_default() += runs);
+        for (key, runs) in other.also {
+            *self.also.entry(key).or_default() += runs;
+        }
     }
 
-    /// Returns whether the bug was not known before.
+    /// Adds runs with one bug. Returns whether the bug is new.
     pub(super) fn insert(&mut self, key: (String, String), bug: Bug) -> bool {
-        match self.by_identity.get_mut(&key) {
-            Some(known) => known.add(bug),
-            None => return self.by_identity.insert(key, bug).is_none(),
+        if let Some(known) = self.by_identity.get_mut(&key) {
+            known.add(bug);
+            return false;
         }
-        false
+        self.by_identity.insert(key, bug);
+        true
     }
 
     /// The number of bugs that are still to be rerun under other file systems.
@@ -147,8 +159,8 @@ impl Bugs {
         self.by_identity.values().filter(|bug| bug.suspects.as_ref().is_some_and(|runs| !runs.is_empty())).count()
     }
 
-    /// Finds the file systems on which each bug still occurs. `runs_of` returns the first runs of a scenario in this
-    /// sweep, up to a number.
+    /// Finds the file systems on which each bug still occurs. `runs_of(scenario, n)` returns the first runs of a
+    /// scenario in this sweep, at most `n`.
     ///
     /// # Errors
     ///
@@ -162,7 +174,8 @@ impl Bugs {
         let budget = SWEEP_BUDGET / self.suspected().max(1) as u32;
         for ((_, identity), Bug { suspects, file_systems, .. }) in &mut self.by_identity {
             let Some(suspects) = suspects.as_mut().filter(|runs| !runs.is_empty()) else { continue };
-            // All seeds of a short sweep fit into the trials. In a long one, variants of the failing runs say more.
+            // If the sweep is so short that all its seeds fit into the trials, they are all tried. Otherwise the trials
+            // go to variants of the failing runs, which are more informative.
             let mut others = runs_of(suspects[0].scenario, TRIALS + 1);
             if others.len() > TRIALS {
                 others.clear();
@@ -177,7 +190,7 @@ impl Bugs {
         Ok(())
     }
 
-    /// Violations that were never the earliest of any run.
+    /// The violations that were never the earliest of any run, by system and signature, each with its number of runs.
     pub(crate) fn only_later(&self) -> impl Iterator<Item = (&(String, String), u64)> {
         let is_first = |(system, signature): &(String, String)| {
             self.by_identity.iter().any(|((of, _), bug)| of == system && bug.best.signature == *signature)

@@ -1,7 +1,8 @@
 //! A canary: a planted bug that a sweep must find, to show that its scenarios, seeds and checks can find a bug.
 //!
-//! The search is a sweep of its own, over the same scenarios and seeds, which stops at the bug. Its runs are not
-//! counted. A failure counts only if the same seed does not fail so without the bug.
+//! The search is a separate sweep over the same scenarios and seeds, which stops when it finds the bug. Its runs do not
+//! count towards the totals of the main sweep. A failure is attributed to the planted bug only if a *control run*, with
+//! the same seed but without the bug, does not have the same failure.
 
 use std::ops::ControlFlow;
 
@@ -20,10 +21,10 @@ use crate::exec::subject::Subject;
 use crate::exec::worker::task::Task;
 use crate::exec::worker::{Run, RunResult, Runner};
 
-/// The searches for all canaries take at most one part in so many of a sweep's time.
+/// The searches for all canaries together get the sweep's time budget divided by this number.
 const TIME_PARTS: u32 = 10;
 
-/// The scenarios that can show a planted bug, with that bug on.
+/// The scenarios that can show a planted bug, each with that bug enabled.
 pub(crate) fn subjects<'a>(name: &str, swept: &[Subject<'a>]) -> Vec<Subject<'a>> {
     let all = swept.iter().map(|subject| &subject.loaded);
     let with_it = all.filter(|loaded| loaded.only_seed().is_none() && loaded.entry.planted_info(name).is_some());
@@ -49,10 +50,15 @@ pub(crate) fn search(
     let budget = sweep.budget.map(|budget| budget / TIME_PARTS / sweep.canaries.len() as u32);
     let request = Request { planted: vec![name.to_owned()], stop_after: StopAfter::Found, budget, ..sweep.clone() };
     let definition = Definition::new(request, &subjects);
+
     let tasks: Vec<Task<'_>> = subjects.iter().map(Subject::task).collect();
     let without_bug: Vec<Task<'_>> = subjects.iter().map(|it| Task { planted: Vec::new(), ..it.task() }).collect();
-    let (runners, controls, stop) = (batch.runners(&tasks)?, batch.runners(&without_bug)?, batch.stop.renewed());
-    let (tally, plan) = (Tally::new(&definition, &subjects, Totals::new(&definition)), definition.plan(shard));
+    let runners = batch.runners(&tasks)?;
+    let controls = batch.runners(&without_bug)?;
+    let stop = batch.stop.renewed();
+
+    let tally = Tally::new(&definition, &subjects, Totals::new(&definition));
+    let plan = definition.plan(shard);
     let mut search = ControlledSearch { name, subjects: &subjects, tally, control: controls.runner(&stop) };
     pool::in_order(batch.jobs, || Lane::new(&runners, &stop), search.tally.schedule(&plan), &stop, &mut search);
     Ok(search.tally.totals.searches.remove(0))
@@ -63,12 +69,12 @@ struct ControlledSearch<'a> {
     name: &'a str,
     subjects: &'a [Subject<'a>],
     tally: Tally<'a>,
-    /// Makes runs without the bug.
+    /// Makes the control runs, in which the bug is disabled.
     control: Box<dyn Runner + 'a>,
 }
 
 impl ControlledSearch<'_> {
-    /// Whether a run seems to show the bug, but is not known to need it.
+    /// Whether a run seems to show the bug, but its control run has the same failure or could not be made.
     fn has_other_cause(&mut self, run: Run, result: &RunResult) -> bool {
         let bug = self.subjects[run.scenario].loaded.entry.planted_info(self.name);
         let (Some(bug), RunResult::Ended(report)) = (bug, result) else { return false };
@@ -80,10 +86,10 @@ impl ControlledSearch<'_> {
 
 impl pool::Consumer<RunResult> for ControlledSearch<'_> {
     fn take(&mut self, Done { job, result, took }: Done<RunResult>) -> ControlFlow<()> {
-        match self.has_other_cause(job.run, &result) {
-            true => ControlFlow::Continue(()),
-            false => self.tally.add(job.run, result, took, |_, _| {}),
+        if self.has_other_cause(job.run, &result) {
+            return ControlFlow::Continue(());
         }
+        self.tally.add(job.run, result, took, |_, _| {})
     }
 
     fn tick(&mut self, _: Option<Job>) {}

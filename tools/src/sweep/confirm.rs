@@ -13,33 +13,39 @@ use crate::exec::worker::{Run, RunResult, Runner, Side, death};
 /// The number of runs that warm up a process before the comparison with a fresh process.
 const WARM_UP_RUNS: u64 = 3;
 
-/// What the repetition of a failing run has shown instead of its failure.
-enum Doubt {
+/// Why the repetition of a failing run has not confirmed its failure.
+enum Discrepancy {
     /// The run depends on more than its seed.
     Differs(String),
     /// The run seemed to hang, but is only slow.
-    GoesOn,
+    OnlySlow,
     /// The harness could not repeat the run.
     Broken(String),
 }
 
 /// Repeats the run of each bug, and counts differing runs as nondeterministic.
 pub(crate) fn confirm(tally: &mut Tally<'_>, runners: &Runners<'_>, stop: &Stop) {
-    let bugs = tally.totals.bugs.by_identity.iter().filter_map(|((system, identity), bug)| {
+    let mut unconfirmed = Vec::new();
+    for ((system, identity), bug) in &tally.totals.bugs.by_identity {
         let run = Run { scenario: bug.best.scenario, seed: bug.best.seed };
-        Some((system.clone(), run, doubt(identity, &bug.best, run, runners, stop)?))
-    });
-    for (system, run, doubt) in bugs.collect::<Vec<_>>() {
-        match doubt {
-            Doubt::Differs(how) => tally.add_differing(run, how),
-            Doubt::GoesOn => tally.totals.retract_hang(system),
-            Doubt::Broken(why) => tally.add_broken(run, format!("it could not be repeated: {why}")),
+        if let Some(discrepancy) = repeat(identity, &bug.best, run, runners, stop) {
+            unconfirmed.push((system.clone(), run, discrepancy));
+        }
+    }
+
+    for (system, run, discrepancy) in unconfirmed {
+        match discrepancy {
+            Discrepancy::Differs(how) => tally.add_differing(run, how),
+            Discrepancy::OnlySlow => tally.totals.retract_hang(system),
+            Discrepancy::Broken(why) => tally.add_broken(run, format!("it could not be repeated: {why}")),
         }
     }
 }
 
-/// Repeats the run in a fresh process, unless it has no verdict that could be confirmed.
-fn doubt(identity: &str, best: &Example, run: Run, runners: &Runners<'_>, stop: &Stop) -> Option<Doubt> {
+/// Repeats a failing run in a fresh process. Returns `None` if nothing contradicts its failure.
+///
+/// A run that has reached a limit is not repeated, because it has no verdict that could be confirmed.
+fn repeat(identity: &str, best: &Example, run: Run, runners: &Runners<'_>, stop: &Stop) -> Option<Discrepancy> {
     if best.kind.is_limit() {
         return None;
     }
@@ -49,7 +55,7 @@ fn doubt(identity: &str, best: &Example, run: Run, runners: &Runners<'_>, stop: 
         RunResult::Ended(again) => {
             let what = compare(identity, best, &again)?;
             if best.kind.is_hang() {
-                return Some(Doubt::GoesOn);
+                return Some(Discrepancy::OnlySlow);
             } else if death::is_cut_short(&again) {
                 // The repetition did not get as far as the failure, so it does not contradict it.
                 return None;
@@ -63,15 +69,15 @@ fn doubt(identity: &str, best: &Example, run: Run, runners: &Runners<'_>, stop: 
         | RunResult::NoWorker(why)
         | RunResult::NotCopied { why, .. }
         | RunResult::Differs { how: why, .. } => {
-            return Some(Doubt::Broken(why));
+            return Some(Discrepancy::Broken(why));
         }
         RunResult::BadScenario(_) => "its scenario was invalid".to_owned(),
     };
     let how = format!("it is not reproducible: in the sweep it failed with {identity}; in a fresh process {what}");
-    Some(Doubt::Differs(how))
+    Some(Discrepancy::Differs(how))
 }
 
-/// How the run in a fresh process differs.
+/// Describes how the repetition `again` differs from the run `best`. Returns `None` if it has failed in the same way.
 fn compare(identity: &str, best: &Example, again: &Report) -> Option<String> {
     match again.violations().next() {
         None if again.outcome == Outcome::Pass => Some("it passed".to_owned()),
@@ -82,7 +88,8 @@ fn compare(identity: &str, best: &Example, again: &Report) -> Option<String> {
     }
 }
 
-/// The first event that differs between a process that made other runs before and a fresh one.
+/// Describes the first event in which the run differs between a fresh process and one that has made other runs before.
+/// This points to state that survives from one run to the next.
 fn first_event(fresh: &mut dyn Runner, run: Run, runners: &Runners<'_>, stop: &Stop) -> Result<String, String> {
     let mut warm = runners.runner_on(Side::First, stop);
     for before in 1..=WARM_UP_RUNS {

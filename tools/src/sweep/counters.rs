@@ -9,11 +9,13 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct CounterTable(BTreeMap<String, Column>);
 
-/// The sums of one counter. Many counters have the same scenarios, and apart from the sums these compress well.
+/// The sums of one counter, as two parallel lists. Many counters occur in the same scenarios, so the lists of scenarios
+/// compress well if they are stored apart from the sums.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Column {
-    /// Ascending.
+    /// The indices of the scenarios that have the counter, in ascending order.
     scenarios: Vec<usize>,
+    /// The sum for each of these scenarios.
     sums: Vec<u64>,
 }
 
@@ -48,7 +50,9 @@ impl CounterTable {
     pub(super) fn add(&mut self, other: CounterTable) {
         for (name, other) in other.0 {
             let column = self.0.entry(name).or_default();
-            other.iter().for_each(|(scenario, count)| column.add(scenario, count));
+            for (scenario, count) in other.iter() {
+                column.add(scenario, count);
+            }
         }
     }
 

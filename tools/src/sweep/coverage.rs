@@ -1,8 +1,9 @@
 //! Coverage: the situations that the runs of each scenario reached. See [`seedbed::Report::coverage`].
 //!
-//! The next run is expected to reach as many new situations as were reached by only one run so far, divided by the
-//! number of runs. This is the estimator of Good and Turing; see Böhme, "STADS: Software Testing as Species
-//! Discovery", TOSEM 27(2), 2018. It depends neither on the order of the runs nor on their shards.
+//! The number of new situations that the next run is expected to reach is the number of situations that exactly one run
+//! has reached so far, divided by the number of runs. This is the estimator of Good and Turing; see Böhme, "STADS:
+//! Software Testing as Species Discovery", TOSEM 27(2), 2018. It depends neither on the order of the runs nor on their
+//! shards.
 
 use std::collections::BTreeMap;
 
@@ -14,37 +15,47 @@ pub(crate) const WINDOW: u64 = 100;
 /// The number of scenarios in one [`Bits`].
 const WIDTH: usize = u32::BITS as usize;
 
-/// Who reached each situation, by [`key`]. Neighbouring scenarios have the same system and so the same situations,
-/// which makes this form small.
+/// The scenarios that have reached each situation, by [`key`].
+///
+/// Scenarios are divided by their index into groups of [`WIDTH`], and each entry has one bit for each scenario of a
+/// group. Neighbouring scenarios usually have the same system and thus the same situations, which keeps the map small.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Columns", into = "Columns")]
 pub(crate) struct Coverage(BTreeMap<u64, Bits>);
 
-/// The key of a situation, for [`WIDTH`] neighbouring scenarios.
+/// The key of a situation in the group of a scenario. The group is in the high bits, so that its keys form one range.
 fn key(scenario: usize, situation: u16) -> u64 {
     ((scenario / WIDTH) as u64) << u16::BITS | u64::from(situation)
 }
 
-/// The differences between the keys, and both fields of their [`Bits`]. This compresses to two thirds of the map.
+/// The serialized form of [`Coverage`], with one list for each field. Compressed, it takes two thirds of the space that
+/// the map would.
 #[derive(Default, Serialize, Deserialize)]
-struct Columns(Vec<u64>, Vec<u32>, Vec<u32>);
+struct Columns {
+    /// The difference between each key and the previous one.
+    key_differences: Vec<u64>,
+    reached: Vec<u32>,
+    once: Vec<u32>,
+}
 
 impl From<Coverage> for Columns {
     fn from(coverage: Coverage) -> Columns {
-        let (mut columns, mut previous) = (Columns::default(), 0);
+        let mut columns = Columns::default();
+        let mut previous = 0;
         for (key, Bits { reached, once }) in coverage.0 {
-            columns.0.push(key - std::mem::replace(&mut previous, key));
-            columns.1.push(reached);
-            columns.2.push(once);
+            columns.key_differences.push(key - previous);
+            columns.reached.push(reached);
+            columns.once.push(once);
+            previous = key;
         }
         columns
     }
 }
 
 impl From<Columns> for Coverage {
-    fn from(Columns(differences, reached, once): Columns) -> Coverage {
+    fn from(Columns { key_differences, reached, once }: Columns) -> Coverage {
         let mut key = 0_u64;
-        let entries = differences.into_iter().zip(reached).zip(once).map(|((difference, reached), once)| {
+        let entries = key_differences.into_iter().zip(reached).zip(once).map(|((difference, reached), once)| {
             key = key.wrapping_add(difference);
             (key, Bits { reached, once })
         });
@@ -52,17 +63,19 @@ impl From<Columns> for Coverage {
     }
 }
 
-/// One bit for each scenario.
+/// The state of one situation in a group of scenarios. Each field has one bit for each scenario.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Bits {
+    /// The scenarios in which some run has reached the situation.
     reached: u32,
-    /// By exactly one run.
+    /// The scenarios in which exactly one run has reached it.
     once: u32,
 }
 
 impl Bits {
     fn add(&mut self, other: Bits) {
-        self.once = self.once & !other.reached | other.once & !self.reached;
+        // In the sum, a situation was reached once if one part has reached it once and the other part never.
+        self.once = (self.once & !other.reached) | (other.once & !self.reached);
         self.reached |= other.reached;
     }
 }
@@ -87,21 +100,29 @@ impl Coverage {
 
     /// Adds other runs.
     pub(super) fn add(&mut self, other: Coverage) {
-        other.0.into_iter().for_each(|(key, bits)| self.0.entry(key).or_default().add(bits));
+        for (key, bits) in other.0 {
+            self.0.entry(key).or_default().add(bits);
+        }
     }
 
-    /// The situations that a scenario or one of its neighbours reached.
-    fn around(&self, scenario: usize) -> impl Iterator<Item = (u16, &Bits)> {
+    /// The situations that any scenario in the group of `scenario` has reached.
+    fn of_group(&self, scenario: usize) -> impl Iterator<Item = (u16, &Bits)> {
         self.0.range(key(scenario, 0)..=key(scenario, u16::MAX)).map(|(key, bits)| (*key as u16, bits))
     }
 
-    /// For each of these scenarios that has any: the number of situations that none of the others reached.
+    /// For each of the given scenarios, counts the situations that none of the others has reached. Scenarios without
+    /// such a situation are omitted.
     pub(super) fn own(&self, scenarios: impl Iterator<Item = usize>) -> BTreeMap<usize, usize> {
+        // For each group, the bits of the given scenarios.
         let mut masks: BTreeMap<usize, u32> = BTreeMap::new();
-        scenarios.for_each(|scenario| *masks.entry(scenario / WIDTH).or_default() |= 1 << (scenario % WIDTH));
+        for scenario in scenarios {
+            *masks.entry(scenario / WIDTH).or_default() |= 1 << (scenario % WIDTH);
+        }
+
+        // For each situation, the only scenario that has reached it, or `None` if several have.
         let mut owners: BTreeMap<u16, Option<usize>> = BTreeMap::new();
         for (group, mask) in masks {
-            for (situation, bits) in self.around(group * WIDTH) {
+            for (situation, bits) in self.of_group(group * WIDTH) {
                 let reached = bits.reached & mask;
                 if reached != 0 {
                     let only = reached.is_power_of_two().then(|| group * WIDTH + reached.trailing_zeros() as usize);
@@ -109,20 +130,25 @@ impl Coverage {
                 }
             }
         }
+
         let mut own = BTreeMap::new();
-        owners.into_values().flatten().for_each(|scenario| *own.entry(scenario).or_default() += 1);
+        for scenario in owners.into_values().flatten() {
+            *own.entry(scenario).or_default() += 1;
+        }
         own
     }
 
-    /// The coverage of a scenario that had so many runs.
+    /// Summarises the coverage of a scenario that has had `runs` runs.
     pub(super) fn saturation(&self, scenario: usize, runs: u64) -> Saturation {
         let bit = 1 << (scenario % WIDTH);
         let (mut situations, mut once) = (0, 0);
-        for (_, bits) in self.around(scenario) {
+        for (_, bits) in self.of_group(scenario) {
             situations += usize::from(bits.reached & bit != 0);
             once += u64::from(bits.once & bit != 0);
         }
-        Saturation { situations, new_seeds: ((once * WINDOW + runs / 2) / runs.max(1)).min(WINDOW) }
+        // The estimate for one run, scaled to the window and rounded to the nearest integer.
+        let new_situations = (once * WINDOW + runs / 2) / runs.max(1);
+        Saturation { situations, new_seeds: new_situations.min(WINDOW) }
     }
 }
 

@@ -1,4 +1,5 @@
-//! The definition of a sweep: all that determines its runs.
+//! The definition of a sweep, which is everything that determines its runs. It is saved in the results directory, so
+//! that other processes can resume and merge the shards.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -23,7 +24,7 @@ pub(crate) const SEEDS_OF_LABEL: u64 = 1_000_000_000;
 /// The number of ranges for labels. All their seeds are below 2^53, so JavaScript and jq keep them exact.
 const LABELS: u64 = 9_000_000;
 
-/// About so many runs of a sweep count for its metrics.
+/// The approximate number of runs from which the metrics of a sweep are computed.
 const MEASURED_RUNS: u64 = 50_000;
 
 /// A build, what it was asked to run, and the scenarios.
@@ -44,7 +45,7 @@ pub(crate) struct Request {
     pub seeds: Option<Range<u64>>,
     /// The label that the seeds are derived from.
     pub label: Option<String>,
-    /// The time of each shard.
+    /// The real time that each shard may take.
     pub budget: Option<Duration>,
     /// The number of shards.
     pub shards: u64,
@@ -73,7 +74,7 @@ pub(crate) enum StopAfter {
     Found,
 }
 
-/// What a summary must know of a scenario. A merge does not read the file.
+/// The facts about a scenario that a summary needs. They are copied here because a merge does not read scenario files.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Swept {
     /// The file.
@@ -92,7 +93,7 @@ pub(crate) struct Swept {
     pub expect: BTreeMap<String, Bounds>,
     /// The number of runs that its minimums need, if the scenario states it.
     pub sweep_seeds: Option<u64>,
-    /// Failures that the scenario is there to show: a run that fails so has passed.
+    /// The declared failures, which the scenario exists to show. A run with one of them counts as passed.
     pub fails: Vec<String>,
     /// The share of the runs that had each known failure, where the scenario records it.
     pub known_rates: BTreeMap<String, f64>,
@@ -138,7 +139,7 @@ impl Request {
 }
 
 impl Definition {
-    /// The sweep of these subjects by this program, without its executables.
+    /// Defines a sweep of these subjects by the current build. The field `executables` is left empty.
     pub(crate) fn new(request: Request, subjects: &[Subject<'_>]) -> Definition {
         Definition {
             build: Build::this(),
@@ -171,18 +172,18 @@ impl Definition {
         run.seed - self.scenarios[run.scenario].frozen_seed.unwrap_or_else(|| self.request.first_seed())
     }
 
-    /// The number of first seeds of each scenario that count for the metrics. More would hardly move a percentile, but
-    /// would fill all buckets of all histograms in every shard.
+    /// The number of seeds of each scenario, from the first one, that count for the metrics. More would hardly move a
+    /// percentile, but would fill all buckets of all histograms in every shard.
     pub(super) fn measured_seeds(&self) -> u64 {
         MEASURED_RUNS.div_ceil(self.scenarios.len() as u64)
     }
 
-    /// What two sweeps share if they ask for the same runs, whatever their builds: a value for each flag, scenario and
-    /// executable.
+    /// Identifies the runs that the sweep asks for, regardless of its build. The map has a value for each flag,
+    /// scenario and executable. Its keys are worded for error messages that say how two sweeps differ.
     pub(crate) fn runs_identity(&self) -> BTreeMap<String, Value> {
         let Request { seeds, label, budget, shards, planted, canaries, verify, measures_code, stop_after, limits } =
             &self.request;
-        let flags = [
+        let mut flags = vec![
             ("--seeds", json!(seeds)),
             ("--label", json!(label)),
             ("--for", json!(budget)),
@@ -194,11 +195,14 @@ impl Definition {
             ("--timeout", json!(limits.run_time())),
             ("--memory", json!(limits.memory_bytes())),
         ];
-        let flags = flags.into_iter().chain(measures_code.then(|| ("--coverage", json!(true))));
+        if *measures_code {
+            flags.push(("--coverage", json!(true)));
+        }
+        let flags = flags.into_iter().map(|(flag, value)| (flag.to_owned(), value));
         let scenarios = self.scenarios.iter().map(|swept| (swept.path.clone(), json!(swept.hash)));
         let executables =
             self.executables.iter().map(|(name, built)| (format!("the executable `{name}`"), json!(built.hash)));
-        flags.map(|(flag, value)| (flag.to_owned(), value)).chain(scenarios).chain(executables).collect()
+        flags.chain(scenarios).chain(executables).collect()
     }
 }
 

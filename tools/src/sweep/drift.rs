@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use crate::base::text;
 
-/// A corpus entry that has become another execution, and so may no longer test what it was kept for.
+/// A corpus entry whose run has changed, so that it may no longer test what it was kept for.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Drift {
     /// The file of the run.

@@ -10,14 +10,15 @@ use seedbed::{Counters, Report, is_mostly_vacuous};
 use super::summary::{ScenarioRow, Summary, Unmet};
 use crate::base::text;
 
-/// The number of runs that minimums need, unless their scenario has `sweep_seeds`. They all miss an event of one run in
-/// twenty with a probability of 1 in 28,000.
+/// The number of runs after which minimums are enforced, unless the scenario sets `sweep_seeds`. If an event occurs in
+/// one run of twenty, this many runs all miss it with a probability of 1 in 28,000.
 const SWEEP_SEEDS: u64 = 200;
 
 /// The counter of the faults that the fault budget has refused.
 const REFUSED: &str = "fault.refused";
 
-/// The runs with a known failure whose entry has a rate are counted under this prefix and the text of the entry.
+/// The prefix of the counters for known failures that have a `rate`. The signature of the scenario's entry follows it,
+/// and the counter is the number of runs with that failure.
 pub(crate) const RATED: &str = "rated:";
 
 /// The counters under [`RATED`] of one run.
@@ -27,8 +28,8 @@ pub(super) fn rated_failures(expect: &Expect, report: &Report) -> Counters {
     met.map(|known| (format!("{RATED}{}", known.signature), 1)).collect()
 }
 
-/// The most of so many runs that may have a known failure with this recorded rate. The true rate may well be twice
-/// that, and a Poisson count exceeds its mean by this margin in fewer than one of 10,000 sweeps.
+/// The largest number of runs, out of `runs`, that may have a known failure with the recorded `rate`. The true rate may
+/// well be twice as high, and a Poisson count exceeds its mean by this margin in fewer than one of 10,000 sweeps.
 fn most_failures(rate: f64, runs: u64) -> u64 {
     let mean = 2.0 * rate * runs as f64;
     (mean + 4.0 * mean.sqrt() + 3.0) as u64
@@ -37,34 +38,52 @@ fn most_failures(rate: f64, runs: u64) -> u64 {
 impl Summary {
     /// Finds the scenarios in which most runs have tested nothing.
     pub(super) fn judge_vacuous_runs(&mut self) {
-        // A shard may have a single run of a scenario. It is judged only if it is vacuous as a whole, and leaves the
-        // rest to the merge.
-        let all: u64 = self.scenarios.iter().map(ScenarioRow::vacuous_runs).sum();
-        let is_judged = (self.shard.is_none() || is_mostly_vacuous(all, self.counts.runs)) && !self.is_cut();
-        for row in self.scenarios.iter_mut().filter(|_| is_judged) {
+        // A shard may have only a single run of a scenario. So its scenarios are evaluated only if the shard as a whole
+        // is mostly vacuous, and are otherwise left to the merge.
+        let vacuous_runs: u64 = self.scenarios.iter().map(ScenarioRow::vacuous_runs).sum();
+        let is_left_to_merge = self.shard.is_some() && !is_mostly_vacuous(vacuous_runs, self.counts.runs);
+        if is_left_to_merge || self.is_cut() {
+            return;
+        }
+        for row in &mut self.scenarios {
             row.is_mostly_vacuous = row.vacuous.as_ref().is_some_and(|it| is_mostly_vacuous(it.runs, row.counts.runs));
         }
     }
 
     /// Sorts the expectations that are not met into `unmet` and `not_yet`. A shard leaves that to the merge.
     pub(super) fn judge_expectations(&mut self) {
-        for row in self.scenarios.iter().filter(|_| self.shard.is_none()) {
+        if self.shard.is_some() {
+            return;
+        }
+        for row in &self.scenarios {
             for (name, &expected) in &row.expect {
                 let found = row.counters.get(name).copied().unwrap_or(0);
-                if !expected.hold(found) {
-                    let (unmet, fails) = self.unmet(row, name, expected, found);
-                    if fails { &mut self.unmet } else { &mut self.not_yet }.push(unmet);
+                if expected.hold(found) {
+                    continue;
+                }
+                let (unmet, is_enforced) = self.describe_unmet(row, name, expected, found);
+                if is_enforced {
+                    self.unmet.push(unmet);
+                } else {
+                    self.not_yet.push(unmet);
                 }
             }
-            let risen = row.known_rates.iter().filter_map(|(signature, rate)| self.risen(row, signature, *rate));
-            self.unmet.append(&mut risen.chain(self.all_refused(row)).collect());
+            for (signature, &rate) in &row.known_rates {
+                if let Some(unmet) = self.exceeded_rate(row, signature, rate) {
+                    self.unmet.push(unmet);
+                }
+            }
+            if let Some(unmet) = self.all_refused(row) {
+                self.unmet.push(unmet);
+            }
         }
     }
 
     /// Describes a scenario in which no fault has happened because the budget has refused them all. Its runs would
     /// otherwise pass without having tested what the scenario describes.
     fn all_refused(&self, row: &ScenarioRow) -> Option<Unmet> {
-        let (runs, found) = (row.counts.runs, *row.counters.get(REFUSED)?);
+        let runs = row.counts.runs;
+        let found = *row.counters.get(REFUSED)?;
         let is_conclusive = row.counts.failed == 0 && !self.is_cut();
         if found < runs || row.faults() > 0 || row.expect.contains_key(REFUSED) || !is_conclusive {
             return None;
@@ -74,20 +93,28 @@ impl Summary {
              add nodes, or target other nodes; `dst replay` shows why each fault was refused",
             text::count(runs, "run")
         );
-        let (name, expected) = (REFUSED.to_owned(), Bounds { max: Some(0), ..Bounds::default() });
-        let replay = self.sweep_line(row, self.end_of_seeds(runs));
-        let (scenario, is_inconclusive) = (row.path.clone(), true);
-        Some(Unmet { scenario, name, expected, found, runs, too_short: false, is_inconclusive, explanation, replay })
+        Some(Unmet {
+            scenario: row.path.clone(),
+            name: REFUSED.to_owned(),
+            expected: Bounds { max: Some(0), ..Bounds::default() },
+            found,
+            runs,
+            too_short: false,
+            is_inconclusive: true,
+            explanation,
+            replay: self.sweep_line(row, self.end_of_seeds(runs)),
+        })
     }
 
-    /// The end of the range of seeds of a scenario that has had so many runs.
+    /// The end of the range of seeds of a scenario that has had `runs` runs.
     fn end_of_seeds(&self, runs: u64) -> u64 {
         self.seeds.map_or(self.first_seed.saturating_add(runs), |[_, end]| end)
     }
 
     /// Describes a known failure that has become far more frequent, so that its signature may cover a new bug.
-    fn risen(&self, row: &ScenarioRow, signature: &str, rate: f64) -> Option<Unmet> {
-        let (name, runs) = (format!("{RATED}{signature}"), row.counts.runs);
+    fn exceeded_rate(&self, row: &ScenarioRow, signature: &str, rate: f64) -> Option<Unmet> {
+        let name = format!("{RATED}{signature}");
+        let runs = row.counts.runs;
         let expected = Bounds { max: Some(most_failures(rate, runs)), ..Bounds::default() };
         let found = row.counters.get(&name).copied().filter(|found| expected.is_exceeded(*found))?;
         let explanation = format!(
@@ -95,9 +122,17 @@ impl Summary {
              bug, so look at those runs, or record the new rate",
             text::count(runs, "run")
         );
-        let replay = self.sweep_line(row, self.end_of_seeds(runs));
-        let (scenario, is_inconclusive) = (row.path.clone(), false);
-        Some(Unmet { scenario, name, expected, found, runs, too_short: false, is_inconclusive, explanation, replay })
+        Some(Unmet {
+            scenario: row.path.clone(),
+            name,
+            expected,
+            found,
+            runs,
+            too_short: false,
+            is_inconclusive: false,
+            explanation,
+            replay: self.sweep_line(row, self.end_of_seeds(runs)),
+        })
     }
 
     /// The command that sweeps a scenario up to a seed.
@@ -107,21 +142,22 @@ impl Summary {
     }
 
     /// Describes an expectation that is not met, and returns whether it is enforced.
-    fn unmet(&self, row: &ScenarioRow, name: &str, expected: Bounds, found: u64) -> (Unmet, bool) {
-        let (runs, is_exceeded) = (row.counts.runs, expected.is_exceeded(found));
+    fn describe_unmet(&self, row: &ScenarioRow, name: &str, expected: Bounds, found: u64) -> (Unmet, bool) {
+        let runs = row.counts.runs;
+        let is_exceeded = expected.is_exceeded(found);
         let needed = if self.strict || is_exceeded { 0 } else { row.sweep_seeds.unwrap_or(SWEEP_SEEDS) };
         let too_short = runs < needed;
-        let excuse = match is_exceeded {
-            _ if too_short => Some(format!("it needs {}", text::count(needed, "run"))),
-            // Any other maximum is exceeded in the end, and sooner on a faster host.
-            true if self.seeds.is_none() && expected.max != Some(0) => Some("it needs --seeds".to_owned()),
-            true => None,
-            false if self.is_cut() || runs == 0 => Some("the sweep is not complete".to_owned()),
-            false if row.is_mostly_vacuous => Some("most runs tested nothing".to_owned()),
-            false if row.counts.failed + row.harness_failures > 0 => Some("failing runs end early".to_owned()),
-            false if row.counts.unknown > row.vacuous_runs() => Some("some runs have no verdict".to_owned()),
-            false => None,
+
+        let why_not_enforced = if too_short {
+            Some(format!("it needs {}", text::count(needed, "run")))
+        } else if is_exceeded {
+            // Without a limit on the seeds, any maximum above 0 is exceeded in the end, and sooner on a faster host.
+            let depends_on_speed = self.seeds.is_none() && expected.max != Some(0);
+            depends_on_speed.then(|| "it needs --seeds".to_owned())
+        } else {
+            self.why_minimums_are_not_enforced(row).map(str::to_owned)
         };
+
         let in_runs = text::count(runs, "run");
         let what = match name {
             DECLARED if expected == Bounds::at_least(1) => {
@@ -129,35 +165,51 @@ impl Summary {
             }
             _ => format!("expected `{name}` {expected}, found {} in {in_runs}", expected.unit.format(found)),
         };
-        let explanation = match &excuse {
-            Some(excuse) => format!("{what}; not enforced: {excuse}"),
+        let explanation = match &why_not_enforced {
+            Some(why) => format!("{what}; not enforced: {why}"),
             None if is_exceeded => what,
-            None => format!("{what}; {}", row.why()),
+            None => format!("{what}; {}", row.reasons_for_low_count()),
         };
+
         let end = match self.seeds {
             Some([_, end]) if is_exceeded => end,
             _ => self.first_seed.saturating_add(runs.max(needed)),
         };
         let replay = self.sweep_line(row, end);
-        // A declared failure is a claim about the system, as a maximum is.
+        // Most minimums only say how much must happen for a test to count. But a declared failure, like a maximum, is a
+        // claim about the system.
         let is_inconclusive = !is_exceeded && name != DECLARED && !is_minimum_a_guarantee(name);
         let (scenario, name) = (row.path.clone(), name.to_owned());
-        (
-            Unmet { scenario, name, expected, found, runs, too_short, is_inconclusive, explanation, replay },
-            excuse.is_none(),
-        )
+        let unmet = Unmet { scenario, name, expected, found, runs, too_short, is_inconclusive, explanation, replay };
+        (unmet, why_not_enforced.is_none())
+    }
+
+    /// The reason, if any, why a low count says nothing about a scenario, even though it has had enough runs.
+    fn why_minimums_are_not_enforced(&self, row: &ScenarioRow) -> Option<&'static str> {
+        if self.is_cut() || row.counts.runs == 0 {
+            Some("the sweep is not complete")
+        } else if row.is_mostly_vacuous {
+            Some("most runs tested nothing")
+        } else if row.counts.failed + row.harness_failures > 0 {
+            Some("failing runs end early")
+        } else if row.counts.unknown > row.vacuous_runs() {
+            Some("some runs have no verdict")
+        } else {
+            None
+        }
     }
 }
 
 impl ScenarioRow {
-    /// The known reasons for a low count.
-    fn why(&self) -> String {
+    /// Lists the faults that were injected, refused and missed, which may explain why a counter is below its minimum.
+    fn reasons_for_low_count(&self) -> String {
         let faults =
             self.counters.iter().filter(|(name, _)| seedbed::fault::Fault::<()>::NAMES.contains(&name.as_str()));
         let faults: Vec<String> = faults.map(|(name, times)| format!("{name} {times}")).collect();
-        let mut why = match faults.is_empty() {
-            true => "no fault was injected".to_owned(),
-            false => format!("the faults were: {}", faults.join(", ")),
+        let mut why = if faults.is_empty() {
+            "no fault was injected".to_owned()
+        } else {
+            format!("the faults were: {}", faults.join(", "))
         };
         for (name, what) in [(REFUSED, "were refused by the fault budget"), ("fault.missed", "matched no node")] {
             if let Some(times) = self.counters.get(name) {

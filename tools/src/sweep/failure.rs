@@ -41,7 +41,7 @@ pub(crate) struct Failure {
     /// The file systems on which the bug still occurs, if it needs a power loss.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub file_systems: Option<FileSystems>,
-    /// In how many runs of each scenario.
+    /// The number of runs with the bug in each scenario.
     pub scenarios: BTreeMap<String, u64>,
     /// The first few runs that show the bug.
     pub examples: Vec<Example>,
@@ -52,7 +52,8 @@ pub(crate) struct Failure {
 }
 
 impl Failure {
-    /// The name in a report of `all` bugs: the signature, or the identity if another bug has that signature too.
+    /// The name of this bug in a report that lists `all`. It is the signature, or the identity if another bug has the
+    /// same signature.
     pub(crate) fn name_among(&self, all: &[Failure]) -> &str {
         let is_sibling = |other: &Failure| {
             (&other.system, &other.signature) == (&self.system, &self.signature) && other.identity != self.identity
@@ -67,13 +68,14 @@ impl Failure {
         self.minimal.clone().or(shrink).into_iter().chain(explain).collect()
     }
 
-    /// The command that shrinks the run. `None` for an ended process or an unmet expectation.
+    /// The command that shrinks the run. It is `None` if the run is not reproducible, has ended its process, has no
+    /// verdict, or has only missed an expectation.
     pub(crate) fn shrink(&self) -> Option<String> {
         let is_bug = !self.kind.ends_process() && !self.kind.is_inconclusive() && self.kind.counter().is_none();
         (self.repeats && is_bug).then(|| self.replay.replacen("dst replay ", "dst shrink ", 1))
     }
 
-    /// The command that replays the run, or that none does.
+    /// The command that replays the run, or a note that the run is not reproducible.
     pub(crate) fn how_to_repeat(&self) -> &str {
         if self.repeats {
             &self.replay
@@ -92,6 +94,7 @@ pub(crate) struct Example {
     pub seed: u64,
 }
 
+/// Converts a bug of the totals to its reported form, which names scenarios by their paths instead of their indices.
 pub(super) fn failure(system: String, identity: String, bug: Bug, scenarios: &[Swept]) -> Failure {
     let path = |scenario: usize| scenarios[scenario].path.clone();
     let best = bug.best;

@@ -16,7 +16,7 @@ pub(crate) struct Search {
     pub name: String,
     /// Whether an oracle in the bug's `breaks` reported a failure.
     pub found: bool,
-    /// After how many seeds of a scenario that was.
+    /// The number of seeds of its scenario that it took to find the bug.
     pub after_seeds: Option<u64>,
     /// The run that found the bug, or else the first run with another failure.
     pub first: Option<Hit>,
@@ -36,15 +36,18 @@ pub(crate) struct Hit {
 }
 
 impl Search {
-    /// Nothing found yet.
+    /// Starts a search that has found nothing yet.
     pub(crate) fn new(name: &str) -> Search {
         Search { name: name.to_owned(), found: false, after_seeds: None, first: None }
     }
 
-    /// Records the result of a run whose seed has this position among those of its scenario.
-    pub(crate) fn see(&mut self, subject: &Subject<'_>, position: u64, report: &Report) {
-        let info = subject.loaded.entry.planted_info(&self.name).filter(|_| subject.planted.contains(&self.name));
-        let Some(shown) = info.map(|info| shown_by(info, report)) else { return };
+    /// Records the result of a run. `position` is the index of its seed among those of its scenario.
+    pub(crate) fn add_run(&mut self, subject: &Subject<'_>, position: u64, report: &Report) {
+        let Some(bug) = subject.loaded.entry.planted_info(&self.name) else { return };
+        if !subject.planted.contains(&self.name) {
+            return;
+        }
+        let shown = shown_by(bug, report);
         let Some(failure) = shown.or_else(|| report.violations().next()) else { return };
         let first = Hit {
             scenario: report.scenario.clone(),
@@ -52,18 +55,21 @@ impl Search {
             signature: failure.signature.clone(),
             replay: subject.replay_line(report.seed),
         };
-        let (name, found) = (self.name.clone(), shown.is_some());
-        self.add(Search { name, found, after_seeds: found.then_some(position + 1), first: Some(first) });
+        let found = shown.is_some();
+        let after_seeds = found.then_some(position + 1);
+        self.add(Search { name: self.name.clone(), found, after_seeds, first: Some(first) });
     }
 
     /// Adds the result of other runs. The earlier hit wins.
     pub(crate) fn add(&mut self, other: Search) {
-        if other.lateness() < self.lateness() {
+        if other.rank() < self.rank() {
             *self = other;
         }
     }
 
-    fn lateness(&self) -> impl Ord {
+    /// Orders results from the best to the worst: runs that found the bug, then runs with another failure, then no run.
+    /// Among runs of one kind, the lowest seed comes first.
+    fn rank(&self) -> impl Ord {
         let first = self.first.as_ref().map(|hit| (hit.seed, Path::new(&hit.scenario)));
         (!self.found, first.is_none(), first)
     }

@@ -41,7 +41,7 @@ pub(crate) enum Kind {
     Summary,
 }
 
-/// This is a stable interface: fields may be added, but are never renamed.
+/// The result of a sweep or a shard. This is a stable interface: fields may be added, but are never renamed.
 #[derive(Debug, Serialize)]
 pub(crate) struct Summary {
     #[serde(rename = "type")]
@@ -77,7 +77,7 @@ pub(crate) struct Summary {
     pub jobs: usize,
     /// Whether a signal ended the sweep.
     pub interrupted: bool,
-    /// Whether all seeds that were asked for were run; never so if only time was.
+    /// Whether all requested seeds were run. It is always false if only time limits the sweep.
     pub complete: bool,
     /// Why runs or results are missing, one line each: shards that ended early, or a sweep that has not ended.
     pub unfinished: Vec<String>,
@@ -97,7 +97,7 @@ pub(crate) struct Summary {
     /// The crash states that the runs have opened, if a scenario asks for all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub crash_states: Option<CrashStates>,
-    /// In how many runs each `sometimes!` and `reachable!` held.
+    /// The number of runs in which each `sometimes!` and `reachable!` held.
     pub sometimes: BTreeMap<String, u64>,
     /// The probes that never held.
     pub never: Vec<MissedProbe>,
@@ -132,7 +132,7 @@ pub(crate) struct Summary {
     pub nondeterministic: u64,
     /// How many runs the harness could not make.
     pub harness_failures: u64,
-    /// The first few of either.
+    /// The first few nondeterministic runs, and the first few runs that could not be made.
     pub harness: Vec<Harness>,
     /// The scenario that turned out to be wrong, with the seed that showed it: the sweep ended there.
     pub bad_scenario: Option<RunError>,
@@ -176,7 +176,7 @@ pub(crate) struct Secondary {
     pub system: String,
     /// The violation.
     pub signature: String,
-    /// In how many runs.
+    /// The number of runs with this violation.
     pub count: u64,
 }
 
@@ -193,14 +193,14 @@ pub(crate) struct Unmet {
     pub found: u64,
     /// The number of runs of the scenario.
     pub runs: u64,
-    /// Whether it is not enforced because these are too few.
+    /// Whether the expectation is not enforced because the scenario has had too few runs.
     pub too_short: bool,
     /// Whether it says only that too little has happened, and nothing about the system.
     #[serde(skip)]
     pub is_inconclusive: bool,
     /// What was expected and found, and what may be the reason, or why it is not enforced.
     pub explanation: String,
-    /// The sweep that enforces it.
+    /// The command for a sweep that enforces the expectation.
     pub replay: String,
 }
 
@@ -230,7 +230,7 @@ pub(crate) struct ScenarioRow {
     pub metrics: Figures,
     /// The number of situations that the runs reached.
     pub situations: usize,
-    /// Those that no other scenario of its system reached.
+    /// The number of these situations that no other scenario of the same system reached.
     pub own_situations: usize,
     /// Whether more seeds would reach new situations. Absent for a hundred runs or fewer.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -256,7 +256,7 @@ pub(crate) struct SystemRow {
 }
 
 impl Summary {
-    /// The totals of a shard, or of the whole sweep, before they are [evaluated](Summary::judge).
+    /// Summarises the totals of a shard or of the whole sweep. The result is not yet [evaluated](Summary::judge).
     pub(crate) fn new(definition: &Definition, shard: Option<Shard>, totals: Totals) -> Summary {
         let Definition { build, request, scenarios: swept, .. } = definition;
         let (scenarios, systems) = rows(swept, &totals);
@@ -268,6 +268,7 @@ impl Summary {
         let only_later = only_later.collect();
         let asked = request.seeds.as_ref().map(|_| definition.plan(shard.unwrap_or(Shard::WHOLE)).total());
         let complete = asked == Some(totals.made());
+
         let mut bugs: Vec<_> = totals.bugs.by_identity.into_iter().collect();
         bugs.sort_by_key(|(_, bug)| (bug.best.scenario, bug.best.seed));
         let failures = bugs.into_iter().map(|((system, identity), bug)| {
@@ -275,6 +276,7 @@ impl Summary {
             let failure = failure(system, identity, bug, swept);
             Failure { repeats, file_systems: failure.file_systems.filter(|_| repeats), ..failure }
         });
+
         let drifted = totals.drifted.into_iter().map(|(scenario, found)| Drift {
             scenario: swept[scenario].path.clone(),
             expected: swept[scenario].digest.clone().unwrap_or_default(),
@@ -284,6 +286,7 @@ impl Summary {
         let harness = |kind| move |error| Harness { kind, error };
         let differing = totals.differing.first.into_iter().map(harness(HarnessKind::Nondeterministic));
         let broken = totals.broken.first.into_iter().map(harness(HarnessKind::Broken));
+
         Summary {
             kind: Kind::Summary,
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -368,16 +371,17 @@ impl Deref for ScenarioRow {
 pub(crate) const OPERATIONS: [&str; 3] = ["ops_ok", "ops_failed", "ops_unknown"];
 
 impl ScenarioRow {
-    /// The injected faults.
+    /// The number of injected faults.
     pub(crate) fn faults(&self) -> u64 {
         Fault::<()>::NAMES.iter().filter_map(|name| self.counters.get(*name)).sum()
     }
 
     /// The number of runs that were to open crash images. A swarm does so only in some.
     fn runs_with_images(&self) -> u64 {
-        match self.expect.contains_key(IMAGES) {
-            true => self.counts.runs,
-            false => [IMAGES_COMPLETE, IMAGES_CUT].iter().filter_map(|name| self.counters.get(*name)).sum(),
+        if self.expect.contains_key(IMAGES) {
+            self.counts.runs
+        } else {
+            [IMAGES_COMPLETE, IMAGES_CUT].iter().filter_map(|name| self.counters.get(*name)).sum()
         }
     }
 
@@ -386,7 +390,7 @@ impl ScenarioRow {
         self.vacuous.as_ref().map_or(0, |vacuous| vacuous.runs)
     }
 
-    /// The operations of clients.
+    /// The number of client operations, with any outcome.
     pub(crate) fn operations(&self) -> u64 {
         OPERATIONS.iter().filter_map(|name| self.counters.get(*name)).sum()
     }
@@ -397,14 +401,19 @@ impl ScenarioRow {
         zeros.filter_map(|(name, _)| name.strip_prefix("op.")?.strip_suffix(".ok"))
     }
 
-    /// The runs that passed in spite of a declared or known failure.
+    /// Describes the runs that count as passed in spite of a declared or known failure, if there are any such failures.
     pub(crate) fn declared(&self) -> Option<String> {
-        let runs = text::count(self.counters.get(DECLARED).copied().unwrap_or(0), "run");
-        let declared =
-            (!self.fails.is_empty()).then(|| format!("{runs} failed as declared: {}", self.fails.join(", ")));
-        let known = self.counters.iter().filter_map(|(name, &runs)| Some((name.strip_prefix(KNOWN)?, runs)));
-        let known = known.map(|(signature, runs)| format!("{} with the known {signature}", text::count(runs, "run")));
-        declared.into_iter().chain(known).reduce(|all, next| format!("{all}; {next}"))
+        let mut clauses = Vec::new();
+        if !self.fails.is_empty() {
+            let runs = text::count(self.counters.get(DECLARED).copied().unwrap_or(0), "run");
+            clauses.push(format!("{runs} failed as declared: {}", self.fails.join(", ")));
+        }
+        for (name, &runs) in &self.counters {
+            if let Some(signature) = name.strip_prefix(KNOWN) {
+                clauses.push(format!("{} with the known {signature}", text::count(runs, "run")));
+            }
+        }
+        if clauses.is_empty() { None } else { Some(clauses.join("; ")) }
     }
 }
 
@@ -425,7 +434,8 @@ fn rows(scenarios: &[Swept], totals: &Totals) -> (Vec<ScenarioRow>, BTreeMap<Str
     for (index, ((swept, row), counters)) in scenarios.iter().zip(&totals.rows).zip(counters).enumerate() {
         let Row { counts, took, metrics, .. } = row;
         systems.entry(&swept.system).or_default().add(metrics);
-        let (virtual_ns, saturation) = (nanos(row.virtual_ns), totals.coverage.saturation(index, counts.runs));
+        let virtual_ns = nanos(row.virtual_ns);
+        let saturation = totals.coverage.saturation(index, counts.runs);
         rows.push(ScenarioRow {
             swept: swept.clone(),
             counts: *counts,
@@ -445,10 +455,14 @@ fn rows(scenarios: &[Swept], totals: &Totals) -> (Vec<ScenarioRow>, BTreeMap<Str
             unmatched_replies: row.unmatched.clone(),
         });
     }
+
     for system in systems.keys() {
-        let own = totals.coverage.own((0..scenarios.len()).filter(|index| scenarios[*index].system == *system));
-        own.into_iter().for_each(|(index, situations)| rows[index].own_situations = situations);
+        let of_system = (0..scenarios.len()).filter(|index| scenarios[*index].system == *system);
+        for (index, situations) in totals.coverage.own(of_system) {
+            rows[index].own_situations = situations;
+        }
     }
+
     let system = |(name, sum): (&str, Metrics)| (name.to_owned(), SystemRow { metrics: Figures::from(&sum) });
     (rows, systems.into_iter().map(system).collect())
 }

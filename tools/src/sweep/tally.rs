@@ -14,7 +14,7 @@ use crate::exec::pool::schedule::Schedule;
 use crate::exec::subject::Subject;
 use crate::exec::worker::{Run, RunResult, death};
 
-/// The totals of a sweep that goes on.
+/// The totals of a sweep that is in progress.
 pub(crate) struct Tally<'a> {
     definition: &'a Definition,
     subjects: &'a [Subject<'a>],
@@ -27,17 +27,21 @@ pub(crate) struct Tally<'a> {
 }
 
 impl<'a> Tally<'a> {
-    /// Goes on from these totals.
+    /// Continues counting from `totals`, which may come from an earlier attempt.
     pub(crate) fn new(definition: &'a Definition, subjects: &'a [Subject<'a>], totals: Totals) -> Tally<'a> {
         Tally { definition, subjects, totals, bad_scenario: None, has_no_worker: false }
     }
 
     /// The runs of the plan that are not yet counted.
     pub(crate) fn schedule<'p>(&self, plan: &'p Plan) -> Schedule<'p> {
-        let rows = self.totals.rows.iter();
-        let mut schedule = Schedule::resumed(plan, rows.clone().map(|row| (row.counts.runs + row.broken, row.took)));
-        let ended = rows.enumerate().filter(|(_, row)| row.is_abandoned() || self.has_enough());
-        ended.for_each(|(scenario, _)| schedule.abandon(scenario));
+        let rows = &self.totals.rows;
+        let made = rows.iter().map(|row| (row.counts.runs + row.broken, row.took));
+        let mut schedule = Schedule::resumed(plan, made);
+        for (scenario, row) in rows.iter().enumerate() {
+            if row.is_abandoned() || self.should_stop() {
+                schedule.abandon(scenario);
+            }
+        }
         schedule
     }
 
@@ -64,7 +68,8 @@ impl<'a> Tally<'a> {
         failed: impl FnOnce(Box<Report>, bool),
     ) -> ControlFlow<()> {
         let row = &mut self.totals.rows[run.scenario];
-        // The number of runs in flight depends on the number of threads, and the summary must not.
+        // Runs that were in flight when their scenario was abandoned are ignored. Their number depends on the number of
+        // threads, and the summary must not.
         if row.is_abandoned() {
             return ControlFlow::Continue(());
         }
@@ -85,12 +90,13 @@ impl<'a> Tally<'a> {
                 self.has_no_worker = true;
                 return ControlFlow::Break(());
             }
-            RunResult::BadScenario(error) => return self.refuse(run, error),
+            RunResult::BadScenario(error) => return self.reject_scenario(run, error),
         };
+
         self.totals.reached_code.add(std::mem::take(&mut report.reached_code));
         self.add_report(run, &report);
         if let Some(error) = self.start_error(run, &report) {
-            return self.refuse(run, Box::new(error));
+            return self.reject_scenario(run, Box::new(error));
         }
         if report.failure.is_some() && !report.is_only_vacuous() {
             let is_new = self.totals.bugs.add_run(run.scenario, &self.subjects[run.scenario], &report);
@@ -100,18 +106,23 @@ impl<'a> Tally<'a> {
     }
 
     /// Ends the sweep with an error in the scenario of a run.
-    fn refuse(&mut self, run: Run, error: Box<ScenarioError>) -> ControlFlow<()> {
+    fn reject_scenario(&mut self, run: Run, error: Box<ScenarioError>) -> ControlFlow<()> {
         self.totals.bad_scenario = Some(self.error(run, error.render(false)));
         self.bad_scenario = Some(error);
         ControlFlow::Break(())
     }
 
-    /// The error for a scenario that is abandoned because a program has hung in every start. These runs then no longer
-    /// count as a bug. A run recognizes any other server that does not start by itself, but a hang ends its process.
+    /// Returns an error if the scenario is abandoned and a program has hung during its start in every run. These runs
+    /// are then removed from the bugs.
+    ///
+    /// If a server fails to start in any other way, the run itself reports that. A run that hangs cannot, because its
+    /// process is ended.
     fn start_error(&mut self, run: Run, report: &Report) -> Option<ScenarioError> {
         let row = &self.totals.rows[run.scenario];
-        let failure =
-            report.failure.as_ref().filter(|_| row.is_abandoned() && row.hangs_in_start == row.counts.runs)?;
+        if !row.is_abandoned() || row.hangs_in_start != row.counts.runs {
+            return None;
+        }
+        let failure = report.failure.as_ref()?;
         let title = format!("the server did not start in any of {} attempts with different seeds", row.counts.runs);
         self.totals.bugs.by_identity.retain(|_, bug| bug.scenarios.keys().any(|other| *other != run.scenario));
         let source = self.subjects[run.scenario].loaded.scenario.draft().source().clone();
@@ -119,53 +130,66 @@ impl<'a> Tally<'a> {
     }
 
     fn flow(&self) -> ControlFlow<()> {
-        if self.has_enough() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        if self.should_stop() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
+    /// Adds everything in the report of a run to the totals, except for its bug and its code coverage.
     fn add_report(&mut self, run: Run, report: &Report) {
-        let (totals, position) = (&mut self.totals, self.definition.position(run));
-        let row = &mut totals.rows[run.scenario];
+        let subject = &self.subjects[run.scenario];
+        let position = self.definition.position(run);
+        let totals = &mut self.totals;
         totals.counts.add_run(report.outcome);
+
+        let row = &mut totals.rows[run.scenario];
         row.counts.add_run(report.outcome);
-        row.vacuous = Vacuous::sum(row.vacuous.take(), Vacuous::of_run(&self.subjects[run.scenario], report));
+        row.vacuous = Vacuous::sum(row.vacuous.take(), Vacuous::of_run(subject, report));
         row.unmatched.add_run(&report.unmatched_replies);
         row.setup_cpu += report.setup_cpu;
         row.virtual_ns += u128::from(report.virtual_ns);
-        let is_out_of_time = |failure: &Failure| {
-            matches!(failure.kind, death::TIMEOUT | FailureKind::Process(ProcessEnd::Hang { .. } | ProcessEnd::Locked))
-        };
-        row.hangs += u64::from(report.failure.as_ref().is_some_and(is_out_of_time));
-        let is_hang_in_start = |failure: &Failure| {
-            matches!(failure.kind, FailureKind::Process(ProcessEnd::Hang { is_in_start: true, .. }))
-        };
-        row.hangs_in_start += u64::from(report.failure.as_ref().is_some_and(is_hang_in_start));
+        if let Some(Failure { kind, .. }) = &report.failure {
+            if matches!(*kind, death::TIMEOUT | FailureKind::Process(ProcessEnd::Hang { .. } | ProcessEnd::Locked)) {
+                row.hangs += 1;
+            }
+            if matches!(kind, FailureKind::Process(ProcessEnd::Hang { is_in_start: true, .. })) {
+                row.hangs_in_start += 1;
+            }
+        }
         if position < self.definition.measured_seeds() {
             row.metrics.add(&report.metrics);
         }
+
+        // A run that has ended its process may count as passed, but it has no digest to compare.
         let expected_digest = self.definition.scenarios[run.scenario].digest.as_ref();
         let has_passed = report.outcome == Outcome::Pass && !death::is_death(report);
         if has_passed && expected_digest.is_some_and(|digest| *digest != report.digest) {
             totals.drifted.insert(run.scenario, report.digest.clone());
         }
+
         totals.counters.add_run(run.scenario, &report.counters);
         totals.coverage.add_run(run.scenario, report.coverage.as_deref().unwrap_or_default());
         for name in &report.held_probes {
-            match totals.sometimes.get_mut(name) {
-                Some(runs) => *runs += 1,
-                None => drop(totals.sometimes.insert(name.clone(), 1)),
+            // Unlike `entry`, this copies the name only the first time.
+            if let Some(runs) = totals.sometimes.get_mut(name) {
+                *runs += 1;
+            } else {
+                totals.sometimes.insert(name.clone(), 1);
             }
         }
-        let expect = &self.subjects[run.scenario].loaded.expect;
+
+        let expect = &subject.loaded.expect;
         totals.counters.add_run(run.scenario, &super::expect::rated_failures(expect, report));
         totals.never.extend(report.missed_probes.iter().filter(|probe| !expect.is_unreachable(&probe.name)).cloned());
-        totals.unexercised.add_run(self.subjects[run.scenario].loaded.entry, report);
-        let warning = |text: &String| Warning { system: report.system.clone(), text: text.clone() };
-        totals.warnings.extend(report.warnings.iter().map(warning));
-        totals.searches.iter_mut().for_each(|search| search.see(&self.subjects[run.scenario], position, report));
+        totals.unexercised.add_run(subject.loaded.entry, report);
+        for text in &report.warnings {
+            totals.warnings.insert(Warning { system: report.system.clone(), text: text.clone() });
+        }
+        for search in &mut totals.searches {
+            search.add_run(subject, position, report);
+        }
     }
 
-    /// Whether the sweep has the results that it was to stop after.
-    fn has_enough(&self) -> bool {
+    /// Whether the sweep's [`StopAfter`] condition holds.
+    fn should_stop(&self) -> bool {
         let Totals { bugs, searches, rows, .. } = &self.totals;
         match self.definition.request.stop_after {
             StopAfter::Never => false,

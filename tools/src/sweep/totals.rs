@@ -27,7 +27,7 @@ pub(crate) struct Totals {
     /// All runs.
     pub counts: Counts,
     pub cost: Cost,
-    /// By scenario.
+    /// One row for each scenario, in the order of the definition.
     pub rows: Vec<Row>,
     pub counters: CounterTable,
     pub coverage: Coverage,
@@ -35,9 +35,10 @@ pub(crate) struct Totals {
     pub reached_code: ReachedCode,
     /// The distinct bugs.
     pub bugs: Bugs,
-    /// In how many runs each `sometimes!` and `reachable!` held.
+    /// The number of runs in which each `sometimes!` and `reachable!` held.
     pub sometimes: BTreeMap<String, u64>,
-    /// The probes that some shard missed, and those of programs that some run missed.
+    /// The probes of native code that some shard missed, and those of programs that some run missed. They may have held
+    /// elsewhere, so the summary removes those that are in `sometimes`.
     pub never: BTreeSet<MissedProbe>,
     pub unexercised: Unexercised,
     /// Suspicious behaviour of systems that fails no run.
@@ -62,7 +63,7 @@ pub(crate) struct Totals {
 pub(crate) const FORMAT: u32 = 6;
 
 impl Totals {
-    /// The totals of no run.
+    /// The totals before the first run.
     pub(crate) fn new(Definition { request, scenarios, .. }: &Definition) -> Totals {
         let searches = |names: &[String]| names.iter().map(|name| Search::new(name)).collect();
         Totals {
@@ -78,24 +79,26 @@ impl Totals {
         self.counts.runs + self.broken.count
     }
 
-    /// Counts the runs of a system that seemed to hang as runs that were too slow.
+    /// Reclassifies the hangs of a system as timeouts, so that their runs count as unknown instead of failed.
     pub(super) fn retract_hang(&mut self, system: String) {
         // The identity of a hang is its signature.
         let Some(mut bug) = self.bugs.by_identity.remove(&(system.clone(), death::HANG.to_string())) else { return };
         for (&scenario, &runs) in &bug.scenarios {
             for counts in [&mut self.counts, &mut self.rows[scenario].counts] {
-                (counts.failed, counts.unknown) = (counts.failed - runs, counts.unknown + runs);
+                counts.failed -= runs;
+                counts.unknown += runs;
             }
         }
         let failure = death::unconfirmed_hang();
         bug.best.kind = failure.kind;
-        (bug.best.signature, bug.best.explanation) = (failure.signature, failure.explanation);
+        bug.best.signature = failure.signature;
+        bug.best.explanation = failure.explanation;
         self.bugs.insert((system, failure.identity), bug);
     }
 
     /// Adds another shard of the same sweep.
     pub(crate) fn add(&mut self, other: Totals) {
-        // All fields, so that a new one is not forgotten here.
+        // The pattern names every field, so that the compiler reports a new one that is not added up.
         let Totals {
             counts,
             cost,
@@ -118,22 +121,30 @@ impl Totals {
         } = other;
         self.counts += counts;
         self.cost.add(cost);
-        self.rows.iter_mut().zip(rows).for_each(|(row, other)| row.add(&other));
+        for (row, other) in self.rows.iter_mut().zip(rows) {
+            row.add(&other);
+        }
         self.counters.add(counters);
         self.coverage.add(coverage);
         self.reached_code.add(reached_code);
         self.bugs.add(bugs);
-        sometimes.into_iter().for_each(|(name, runs)| *self.sometimes.entry(name).or_default() += runs);
+        for (name, runs) in sometimes {
+            *self.sometimes.entry(name).or_default() += runs;
+        }
         self.never.extend(never);
         self.unexercised.add(unexercised);
         self.warnings.extend(warnings);
-        self.searches.iter_mut().zip(searches).for_each(|(search, other)| search.add(other));
-        self.canaries.iter_mut().zip(canaries).for_each(|(search, other)| search.add(other));
+        for (search, other) in self.searches.iter_mut().zip(searches) {
+            search.add(other);
+        }
+        for (search, other) in self.canaries.iter_mut().zip(canaries) {
+            search.add(other);
+        }
         self.drifted.extend(drifted);
         self.differing.add(differing);
         self.unrepeated.extend(unrepeated);
         self.broken.add(broken);
-        self.bad_scenario = self.bad_scenario.take().into_iter().chain(bad_scenario).min_by_key(RunError::place);
+        self.bad_scenario = self.bad_scenario.take().into_iter().chain(bad_scenario).min_by_key(RunError::sort_key);
     }
 }
 
@@ -225,7 +236,7 @@ pub(crate) struct Row {
     pub unmatched: UnmatchedReplies,
 }
 
-/// A sweep abandons a scenario after so many hangs, since each costs a whole timeout.
+/// A sweep abandons a scenario after this many hangs, since each costs a whole timeout.
 pub(crate) const MAX_HANGS: u64 = 3;
 
 impl Row {
@@ -264,7 +275,8 @@ pub(crate) struct RunError {
 }
 
 impl RunError {
-    fn place(&self) -> (u64, String) {
+    /// Orders errors by seed and scenario, so that the ones that are kept do not depend on the order of the shards.
+    fn sort_key(&self) -> (u64, String) {
         (self.seed, self.scenario.clone())
     }
 }
@@ -278,7 +290,7 @@ pub(crate) struct RunErrors {
     pub first: Vec<RunError>,
 }
 
-/// How many harness failures of a sort are kept.
+/// The number of harness failures of each kind whose details are kept.
 const KEPT: usize = 5;
 
 impl RunErrors {
@@ -289,7 +301,7 @@ impl RunErrors {
     fn add(&mut self, other: RunErrors) {
         self.count += other.count;
         self.first.extend(other.first);
-        self.first.sort_by_key(RunError::place);
+        self.first.sort_by_key(RunError::sort_key);
         self.first.truncate(KEPT);
     }
 }

@@ -38,19 +38,20 @@ impl Features {
             _ => true,
         };
         // A built-in system declares the operations of all its models, of which a scenario can use only a few.
-        let operations = description.ops.iter().filter(|_| builtin::names().all(|name| name != description.name));
+        let is_built_in = builtin::names().any(|name| name == description.name);
         Features {
-            operations: operations.cloned().collect(),
+            operations: if is_built_in { BTreeSet::new() } else { description.ops.iter().cloned().collect() },
             settings: parameters.iter().filter(|it| it.is_tunable()).map(|it| it.name.clone()).chain(args).collect(),
             faults: Fault::<()>::NAMES.into_iter().filter(is_possible).map(str::to_owned).collect(),
         }
     }
 
-    /// The features by their plural nouns.
+    /// The three sets of features, each with the plural noun by which reports call it.
     pub(crate) fn lists(&self) -> [(&'static str, &BTreeSet<String>); 3] {
         [("operations", &self.operations), ("settings", &self.settings), ("faults", &self.faults)]
     }
 
+    /// Removes the features that a run with these counters and settings has exercised.
     fn remove_run(&mut self, counters: &Counters, settings: &BTreeSet<String>) {
         // An operation has its counter once it is invoked, even if it never succeeds.
         self.operations.retain(|kind| !counters.contains_key(&format!("op.{kind}.ok")));

@@ -26,7 +26,9 @@ impl UnmatchedReplies {
     /// shape is dropped for its text and not for its count.
     pub(super) fn add(&mut self, other: &UnmatchedReplies) {
         self.count += other.count;
-        other.shapes.iter().for_each(|(shape, count)| *self.shapes.entry(shape.clone()).or_default() += count);
+        for (shape, count) in &other.shapes {
+            *self.shapes.entry(shape.clone()).or_default() += count;
+        }
         while self.shapes.len() > MAX_SHAPES {
             let longest = self.shapes.keys().max_by_key(|shape| shape.len()).cloned();
             self.shapes.remove(&longest.expect("there are shapes"));

@@ -12,22 +12,25 @@ use crate::exec::subject::Subject;
 /// Some vacuous runs of one scenario.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Vacuous {
-    /// Their number.
+    /// The number of vacuous runs.
     pub runs: u64,
-    /// The lowest of their seeds. The other fields are about its run.
+    /// The lowest of their seeds. The following fields describe the run with this seed.
     pub seed: u64,
-    /// The requirement that it does not meet.
+    /// The requirement that the run does not meet.
     pub signature: String,
-    /// What its clients have tried.
+    /// What the clients of the run have tried.
     pub explanation: String,
-    /// The command that replays it.
+    /// The command that replays the run.
     pub replay: String,
 }
 
 impl Vacuous {
-    /// The run, if it has tested nothing. A run that shows a bug always counts.
+    /// Describes a run if it has tested nothing. A run that shows a bug never counts as vacuous.
     pub(super) fn of_run(subject: &Subject<'_>, report: &Report) -> Option<Vacuous> {
-        let vacuous = report.vacuous.as_ref().filter(|_| report.failure.is_none() || report.is_only_vacuous())?;
+        if report.failure.is_some() && !report.is_only_vacuous() {
+            return None;
+        }
+        let vacuous = report.vacuous.as_ref()?;
         Some(Vacuous {
             runs: 1,
             seed: report.seed,

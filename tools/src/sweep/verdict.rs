@@ -21,11 +21,11 @@ pub(crate) enum SweepVerdict {
     Bug,
     /// No run showed a bug, but a check gave up, or a run reached its limit of time or memory.
     Unknown,
-    /// No check objected, but a bound that describes the system is violated, or a declared failure did not occur.
+    /// No check failed, but a bound that describes the system is violated, or a declared failure did not occur.
     UnmetExpectation,
-    /// No check objected, but a counter has not reached its minimum, or all faults of a scenario were refused.
+    /// No check failed, but a counter has not reached its minimum, or all faults of a scenario were refused.
     TooLittleTested,
-    /// No check objected, but most runs of a scenario tested nothing.
+    /// No check failed, but most runs of a scenario tested nothing.
     Vacuous,
     /// All runs passed, but a corpus entry has another digest.
     Drifted,
@@ -124,27 +124,34 @@ impl Summary {
 
     /// Whether the failure of a run or an unmet expectation of the sweep leads to this verdict.
     fn has(&self, verdict: SweepVerdict) -> bool {
-        let of_unmet = |unmet: &Unmet| match unmet.is_inconclusive {
-            true => SweepVerdict::TooLittleTested,
-            false => SweepVerdict::UnmetExpectation,
+        let of_unmet = |unmet: &Unmet| {
+            if unmet.is_inconclusive { SweepVerdict::TooLittleTested } else { SweepVerdict::UnmetExpectation }
         };
         let mut all = self.failures.iter().map(SweepVerdict::of).chain(self.unmet.iter().map(of_unmet));
         all.any(|found| found == verdict)
     }
 
     /// All reasons for which the sweep is inconclusive, as clauses.
-    fn doubts(&self) -> String {
-        let any = |is: fn(&FailureKind) -> bool| self.failures.iter().any(|failure| is(&failure.kind));
+    fn why_inconclusive(&self) -> String {
+        let has_failure = |is: fn(&FailureKind) -> bool| self.failures.iter().any(|failure| is(&failure.kind));
+        let mut reasons = Vec::new();
+        if has_failure(|kind| *kind == FailureKind::Limit(Limit::Time)) {
+            reasons.push("the time limit was reached".to_owned());
+        }
+        if has_failure(|kind| *kind == FailureKind::Limit(Limit::Memory)) {
+            reasons.push("the memory limit was reached".to_owned());
+        }
+        if has_failure(|kind| matches!(kind, FailureKind::Undecided { .. })) {
+            reasons.push("a check could not decide".to_owned());
+        }
+        if self.has(SweepVerdict::TooLittleTested) {
+            reasons.push("too little was tested".to_owned());
+        }
         let vacuous = self.mostly_vacuous().count() as u64;
-        let tested_nothing = format!("{} tested nothing in most runs", count(vacuous, "scenario"));
-        let doubts = [
-            (any(|kind| *kind == FailureKind::Limit(Limit::Time)), "the time limit was reached"),
-            (any(|kind| *kind == FailureKind::Limit(Limit::Memory)), "the memory limit was reached"),
-            (any(|kind| matches!(kind, FailureKind::Undecided { .. })), "a check could not decide"),
-            (self.has(SweepVerdict::TooLittleTested), "too little was tested"),
-            (vacuous > 0, tested_nothing.as_str()),
-        ];
-        Vec::from_iter(doubts.into_iter().filter_map(|(applies, clause)| applies.then_some(clause))).join(" and ")
+        if vacuous > 0 {
+            reasons.push(format!("{} tested nothing in most runs", count(vacuous, "scenario")));
+        }
+        reasons.join(" and ")
     }
 
     /// The planted bugs that the sweep must find. A shard leaves that to the merge.
@@ -155,7 +162,7 @@ impl Summary {
         }
     }
 
-    /// The verdict and the runs in one line, which ends the screen.
+    /// The last line of the text summary, with the verdict and the number of runs.
     pub(crate) fn conclusion(&self) -> String {
         let missed = self.sought().iter().filter(|search| !search.found).count() as u64;
         let word = match self.verdict() {
@@ -165,13 +172,13 @@ impl Summary {
             SweepVerdict::Pass => "PASS".to_owned(),
             SweepVerdict::NotFound => format!("FAIL, {} not found", count(missed, "planted bug")),
             SweepVerdict::Bug | SweepVerdict::UnmetExpectation => {
-                // The counts of the runs that follow include the unknown ones.
+                // Unknown results are left out here, since the numbers of runs at the end of the line show them.
                 let definite =
                     self.failures.iter().filter(|failure| SweepVerdict::of(failure) != SweepVerdict::Unknown);
                 format!("FAIL, {}", findings(definite, self.unmet.len()))
             }
             SweepVerdict::Unknown | SweepVerdict::TooLittleTested | SweepVerdict::Vacuous => {
-                format!("INCONCLUSIVE, {}", self.doubts())
+                format!("INCONCLUSIVE, {}", self.why_inconclusive())
             }
             SweepVerdict::Drifted => format!("FAIL, {} drifted", count(self.drifted.len() as u64, "corpus entry")),
             SweepVerdict::BadInput => "BAD SCENARIO".to_owned(),
@@ -181,7 +188,7 @@ impl Summary {
         format!("{word}: {}", self.extent())
     }
 
-    /// The runs that were made, and how many were asked for if these are not all.
+    /// Describes how many runs were made, and also how many were requested if some are missing.
     pub(crate) fn extent(&self) -> String {
         let interrupted = if self.interrupted { "interrupted: " } else { "" };
         let partial = match self.unfinished_shards.len() as u64 {

@@ -19,7 +19,7 @@ use serde::Serialize;
 use project::Project;
 use runtime::Runtime;
 
-/// How many of some blocks, functions or lines the runs have reached.
+/// The number of blocks, functions or lines that the runs have reached, and their total number.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(crate) struct Share {
     pub reached: u64,
@@ -119,7 +119,10 @@ impl ExecutableCoverage {
         let project = Project::of(map);
         let is_own = |file: &SourceFile| project.as_ref().is_none_or(|project| project.has(&file.path));
         let mut by_file = Vec::from_iter(map.files.iter().map(|file| FileCoverage::new(file, reached, is_own(file))));
-        let (mut whole, mut packages, mut by_function) = (Group::default(), BTreeMap::new(), Vec::new());
+
+        let mut whole = Group::default();
+        let mut packages = BTreeMap::new();
+        let mut by_function = Vec::new();
         for mapped @ MappedFunction { name, package, source, blocks, inlined_into, .. } in &map.functions {
             let file = source.map(|(file, _)| &mut by_file[file as usize].group);
             let blocks: Share = blocks.iter().map(|block| reached.contains(*block)).collect();
@@ -134,13 +137,21 @@ impl ExecutableCoverage {
                 blocks,
                 is_own: file.as_ref().map_or(project.is_none(), |file| file.is_own),
             };
-            let new_group = |name: &&String| Group { name: (*name).clone(), ..Group::default() };
-            let package = package.as_ref().map(|name| packages.entry(name).or_insert_with_key(new_group));
-            [Some(&mut whole), file, package].into_iter().flatten().for_each(|group| group.add(&function));
+            whole.add(&function);
+            if let Some(file) = file {
+                file.add(&function);
+            }
+            if let Some(package) = package {
+                let new_group = || Group { name: package.clone(), ..Group::default() };
+                packages.entry(package).or_insert_with(new_group).add(&function);
+            }
             by_function.push(function);
         }
+
         let mut lines = Share::default();
-        by_file.iter().for_each(|file| lines += file.lines);
+        for file in &by_file {
+            lines += file.lines;
+        }
         by_file.sort_by(|one, other| one.group.name.cmp(&other.group.name));
         by_function.sort_by(|one, other| one.name.cmp(&other.name));
         ExecutableCoverage {
@@ -171,8 +182,12 @@ impl Group {
 impl FileCoverage {
     /// The coverage of a file's lines. Its functions are added later.
     fn new(file: &SourceFile, reached: &ReachedBlocks, is_own: bool) -> FileCoverage {
-        let lines = file.lines.chunk_by(|one, next| one.line == next.line);
-        let by_line = Vec::from_iter(lines.map(|all| (all[0].line, all.iter().any(|it| reached.contains(it.block)))));
+        // A line counts as reached if any of its blocks was.
+        let mut by_line = Vec::new();
+        for entries in file.lines.chunk_by(|one, next| one.line == next.line) {
+            let is_reached = entries.iter().any(|entry| reached.contains(entry.block));
+            by_line.push((entries[0].line, is_reached));
+        }
         FileCoverage {
             group: Group { name: file.path.clone(), is_own, ..Group::default() },
             lines: by_line.iter().map(|(_, is_reached)| *is_reached).collect(),

@@ -13,9 +13,9 @@ pub(super) struct Project {
 }
 
 impl Project {
-    /// `None` if the executable does not say where its main function was written.
+    /// Guesses the project of an executable. Returns `None` if the source file of its main function is unknown.
     pub(super) fn of(map: &CodeMap) -> Option<Project> {
-        // The `main` of a Go or Rust executable is a part of its runtime, so it comes last.
+        // The `main` of a Go or Rust executable is a part of its runtime, so that name is tried last.
         let names: [fn(&str) -> bool; 3] = [
             |name| name == "main.main",
             |name| name.split_once("::").is_some_and(|(_, rest)| rest == "main"),
@@ -25,16 +25,20 @@ impl Project {
         let (file, _) = names.into_iter().find_map(find)?;
         let main = &map.files[file as usize].path;
         let project = Project::around(main)?;
-        // The deepest such directory describes the same files better.
+
+        // The deepest directory that still contains all these files is the most precise name for the project.
         let own = Vec::from_iter(map.files.iter().filter(|file| project.has(&file.path)));
         let mut directories = main.rmatch_indices('/').map(|(at, _)| &main[..=at]);
         let directory = directories.find(|directory| own.iter().all(|file| file.path.starts_with(directory)))?;
         Some(Project { directory: directory.to_owned() })
     }
 
+    /// The project that consists of the first two directories in the path `main`, or of its only directory.
     fn around(main: &str) -> Option<Project> {
+        // The slash at the start of an absolute path ends no directory name.
         let slashes = main.match_indices('/').map(|(at, _)| at).filter(|at| *at > 0);
-        let project = Project { directory: main[..=slashes.take(2).last()?].to_owned() };
+        let end = slashes.take(2).last()?;
+        let project = Project { directory: main[..=end].to_owned() };
         project.has(main).then_some(project)
     }
 
