@@ -89,15 +89,18 @@ pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
     let name = if is_stdin { "standard input".to_owned() } else { args.file.display().to_string() };
     let output = args.output.as_deref().map(|file| Destination::check_or_force(file, Kind::Page, args.force));
     let output = output.transpose()?;
+
     let help = "`dst check-history --help` describes the operations of each model";
     let malformed = |error: ParseError| BadInput::error(format!("{name}:{error}"), help);
-    let bytes = if is_stdin { files::read_stream(io::stdin()) } else { files::read(&args.file) }.map_err(|error| {
+    let bytes = if is_stdin { files::read_stream(io::stdin()) } else { files::read(&args.file) };
+    let bytes = bytes.map_err(|error| {
         BadInput::error(
             format!("cannot read `{name}`: {error}"),
             "specify a file that contains a history in Jepsen's format",
         )
     })?;
     let history = utf8(bytes).and_then(|text| History::parse(&text)).map_err(malformed)?;
+
     let options = Options {
         model: args.model,
         level: args.level.clone(),
@@ -110,12 +113,15 @@ pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
         Error::Event(error) => malformed(error),
         Error::Options { title, help } => BadInput::error(title, format!("{help}; see `dst check-history --help`")),
     })?;
+
     if args.json {
         console.json(&judgement)?;
     } else {
         console.print(&format!("{judgement}\n"))?;
     }
-    if let Some(file) = output.as_ref().filter(|_| judgement.verdict == Validity::Fail) {
+    if let Some(file) = &output
+        && judgement.verdict == Validity::Fail
+    {
         let place = |at| history.place(at);
         let page = page::of_history(&name, &judgement.to_string(), judgement.details.as_deref(), &place);
         file.write(page)?;
@@ -130,6 +136,7 @@ pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
     })
 }
 
+/// Decodes the bytes. The error has the line and the column of the first invalid byte.
 fn utf8(bytes: Vec<u8>) -> Result<String, ParseError> {
     String::from_utf8(bytes).map_err(|error| {
         let valid = String::from_utf8_lossy(&error.as_bytes()[..error.utf8_error().valid_up_to()]);

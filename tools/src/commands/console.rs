@@ -27,8 +27,9 @@ type Stream = AutoStream<Box<dyn Write + Send>>;
 pub struct Console {
     out: Arc<Mutex<Stream>>,
     err: Arc<Mutex<Stream>>,
-    /// On screen at present; it steps aside when something is written.
+    /// The progress bar that is currently shown. It is hidden while other output is written.
     bar: Arc<Mutex<Option<ProgressBar>>>,
+    /// Whether stderr is a terminal.
     live: bool,
     /// The widths of the streams that are terminals. Pipes and files get whole lines, for `grep`.
     out_columns: Option<usize>,
@@ -154,7 +155,7 @@ impl Console {
         self.print_verbatim(&(line + "\n"))
     }
 
-    /// Writes to stderr. There is nowhere to complain if that fails.
+    /// Writes to stderr. Errors are ignored, because there is nowhere left to report them.
     pub(crate) fn say(&self, text: &str) {
         let _ = self.beside_bar(|| write(&self.err, &fit(text, self.err_columns)));
     }
@@ -164,6 +165,7 @@ impl Console {
         *self.bar.lock().unwrap_or_else(PoisonError::into_inner) = bar;
     }
 
+    /// Calls `write` while the progress bar, if there is one, is hidden.
     fn beside_bar<R>(&self, write: impl FnOnce() -> R) -> R {
         match &*self.bar.lock().unwrap_or_else(PoisonError::into_inner) {
             Some(bar) => bar.suspend(write),
@@ -172,6 +174,7 @@ impl Console {
     }
 }
 
+/// Wraps text if the stream has a width, and spells the commands in it as the user invokes `dst`.
 fn fit(text: &str, columns: Option<usize>) -> String {
     text::with_dst(&columns.map_or_else(|| text.to_owned(), |columns| wrap(text, columns)))
 }

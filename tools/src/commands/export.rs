@@ -74,21 +74,21 @@ pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console,
         file.write(bytes)?;
         console.print(&format!("{what}: {}\n", text::quoted(&file.path().display().to_string())))
     };
+
     if history::is_history(&args.run.scenario) {
         let lines = history::read(&args.run.scenario)?;
-        return match (history_file, args.pcap.is_some() || args.perfetto.is_some()) {
-            (Some(file), false) => {
-                write(file, history::serialize(&lines, file.path()).as_bytes(), "history").map(|()| Exit::Passed)
-            }
-            _ => {
-                let title = format!(
-                    "`{}` is a history, so it can only be converted with --history",
-                    args.run.scenario.display()
-                );
-                Err(BadInput::error(title, "for the other formats, specify a scenario and a seed"))
-            }
-        };
+        if let Some(file) = history_file
+            && args.pcap.is_none()
+            && args.perfetto.is_none()
+        {
+            write(file, history::serialize(&lines, file.path()).as_bytes(), "history")?;
+            return Ok(Exit::Passed);
+        }
+        let title =
+            format!("`{}` is a history, so it can only be converted with --history", args.run.scenario.display());
+        return Err(BadInput::error(title, "for the other formats, specify a scenario and a seed"));
     }
+
     let (subject, seed) = origin::of(&args.run, registry, console)?;
     let payloads = args.pcap.is_some();
     let options = RecordOptions { payloads, ..RecordOptions::default() };

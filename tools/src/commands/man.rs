@@ -36,11 +36,14 @@ pub(crate) fn run(args: &ManArgs, cli: Command) -> Result<Exit> {
 pub(super) fn as_installed(command: Command) -> Command {
     let renamed = |help: &clap::builder::StyledStr| help.to_string().replace(text::ALIAS, "dst");
     let examples = command.get_after_help().map(renamed);
-    let command = command.mut_args(|arg| match arg.get_help().map(renamed) {
+    let mut command = command.mut_args(|arg| match arg.get_help().map(renamed) {
         Some(help) => arg.help(help),
         None => arg,
     });
-    examples.into_iter().fold(command, Command::after_help).mut_subcommands(as_installed)
+    if let Some(examples) = examples {
+        command = command.after_help(examples);
+    }
+    command.mut_subcommands(as_installed)
 }
 
 /// The pages of a command and of its subcommands, each with its checked destination.

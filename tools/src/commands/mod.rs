@@ -160,7 +160,7 @@ pub(crate) fn main(systems: &[Box<dyn DynSystem>]) -> Exit {
     if let Err(error) = crate::base::supervisor::intercept() {
         return error::print(&error, &Console::of_worker());
     }
-    // A crate that defines the alias does so in order to add native systems.
+    // The alias `cargo dst` exists to add native systems. So a program without any is an installed `dst`.
     if systems.is_empty() {
         text::disable_alias();
     }
@@ -185,12 +185,14 @@ pub(crate) fn run(
     {
         return error::print(&error, console);
     }
+
     let done = match parse(&args) {
         // clap reports help and version as errors and knows their output stream.
         Err(error) if error.use_stderr() => Err(error::Usage(error).into()),
-        Err(help) => console
-            .print_verbatim(&text::with_dst(&wrap::wrap(&help.render().ansi().to_string(), console.width())))
-            .map(|()| Exit::Passed),
+        Err(help) => {
+            let help = wrap::wrap(&help.render().ansi().to_string(), console.width());
+            console.print_verbatim(&text::with_dst(&help)).map(|()| Exit::Passed)
+        }
         // `describe` or `build` of a system may panic. The panic's message is printed by then.
         Ok(cli) => catch_unwind(AssertUnwindSafe(|| dispatch(cli.command, systems, console, workers)))
             .unwrap_or_else(|_| Err(anyhow!("a panic occurred outside of any run; see its message above"))),

@@ -57,6 +57,7 @@ Examples:
 The exit code is 0 unless the scenario does not pass without any mutation: then it is 1 if a run fails, and 4 if \
 the runs have no verdict.";
 
+/// How far a scenario has noticed a mutation. A mutation gets the greatest value that any of its runs has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 enum Detection {
@@ -109,13 +110,18 @@ pub(crate) fn run(args: &MutateArgs, registry: &Registry<'_>, console: &Console,
     reject_frozen(&loaded)?;
     let batch = args.parallel.batch(workers, console).interruptible()?;
 
-    // Every mutation would get the credit for a failure of the unmutated environment.
+    // The scenario must pass without any mutation, since every mutation would otherwise seem to cause its failure.
     let baseline = Task::new(loaded.scenario.clone(), loaded.entry.system, Vec::new());
     let mut vacuous = 0;
     let failed = |report: &Report| {
-        vacuous += u64::from(report.is_only_vacuous());
-        let counts = !report.is_only_vacuous() || seedbed::is_mostly_vacuous(vacuous, seed_count);
-        let failure = report.failure.as_ref().filter(|_| counts)?;
+        // As in a sweep, vacuous runs matter only once they are the majority.
+        if report.is_only_vacuous() {
+            vacuous += 1;
+            if !seedbed::is_mostly_vacuous(vacuous, seed_count) {
+                return None;
+            }
+        }
+        let failure = report.failure.as_ref()?;
         Some((FailedRun::new(&baseline, report, failure, args.seeds.start), Exit::from(report.outcome)))
     };
     if let Some((FailedRun { signature, replay, .. }, exit)) = search(&batch, &baseline, args.seeds.clone(), failed)? {
@@ -127,7 +133,9 @@ pub(crate) fn run(args: &MutateArgs, registry: &Registry<'_>, console: &Console,
     let rows = Mutation::ALL.iter().map(|&mutation| try_mutation(mutation, &loaded, &args.seeds, &batch));
     let rows: Vec<Row> = rows.collect::<Result<_>>()?;
     if args.json {
-        rows.iter().try_for_each(|row| console.json(row))?;
+        for row in &rows {
+            console.json(row)?;
+        }
     } else {
         console.print(&table::plain(
             ["mutation", "result", "seeds", "signature"],
@@ -154,12 +162,14 @@ fn try_mutation(mutation: Mutation, loaded: &Loaded<'_>, seeds: &Range<u64>, bat
             row.verdict = verdict;
             row.first = failure.map(|failure| FailedRun::new(&task, report, failure, seeds.start));
         }
+        // The search ends at the first run that notices the mutation.
         (verdict == Detection::Noticed).then_some(())
     })?;
     Ok(row)
 }
 
-/// What one run says about a mutation, and by which failure. A `declared` failure happens without the mutation too.
+/// Classifies one run with a mutation, and returns the failure that decides. The `declared` failures of the scenario
+/// are ignored, because they occur without the mutation too.
 fn judge<'r>(mutation: &PlantedInfo, declared: &[String], report: &'r Report) -> (Detection, Option<&'r Failure>) {
     let failures = || report.violations().filter(|failure| !failure.matches_any(declared));
     let lacks_progress =
@@ -191,9 +201,8 @@ impl Row {
 }
 
 fn conclusions(rows: &[Row], seeds: u64) -> String {
-    let section = |title: String, lines: Vec<&str>| match lines.is_empty() {
-        true => String::new(),
-        false => format!("\n{title}\n  {}\n", lines.join("\n  ")),
+    let section = |title: String, lines: Vec<&str>| {
+        if lines.is_empty() { String::new() } else { format!("\n{title}\n  {}\n", lines.join("\n  ")) }
     };
     let unnoticed = rows.iter().filter(|row| row.verdict == Detection::Unnoticed).map(|row| row.assumption);
     let replays = rows.iter().filter_map(|row| Some(row.first.as_ref()?.replay.as_str()));

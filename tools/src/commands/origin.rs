@@ -113,7 +113,8 @@ pub(crate) fn record(
     Ok(run)
 }
 
-/// A further cause of a difference if a run of programs was frozen on another processor, and otherwise an empty text.
+/// A clause to append to the possible causes of a changed digest, if a run of programs was frozen on another processor.
+/// Otherwise the text is empty.
 pub(crate) fn or_other_processor(frozen: &Frozen, report: &Report) -> String {
     match (&frozen.processor, &report.processor) {
         (Some(then), Some(now)) if then != now => {
@@ -130,8 +131,10 @@ pub(crate) fn or_other_processor(frozen: &Frozen, report: &Report) -> String {
 ///
 /// If the world digest of `report` differs from the bundle's.
 pub(crate) fn check_bundle(subject: &Subject<'_>, args: &RunArgs, report: &Report) -> Result<()> {
-    let Some(frozen) = subject.loaded.frozen.as_ref().filter(|_| args.scenario.is_dir()) else { return Ok(()) };
-    if frozen.world == report.world || args.build.is_current && !report.host_files.is_empty() {
+    let Some(frozen) = &subject.loaded.frozen else { return Ok(()) };
+    let is_bundle = args.scenario.is_dir();
+    let has_other_programs = args.build.is_current && !report.host_files.is_empty();
+    if !is_bundle || has_other_programs || frozen.world == report.world {
         return Ok(());
     }
     let title = format!("the bundle `{}` no longer reproduces its recorded run", args.scenario.display());

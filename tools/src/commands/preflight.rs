@@ -1,5 +1,5 @@
-//! A trial run in a worker process. A hang, an abort, a stack overflow or exhausted memory ends only the worker, and
-//! the command reports that as a sweep does.
+//! Tries a run in a worker process before a command makes it in its own. A hang, an abort, a stack overflow or
+//! exhausted memory ends only the worker, and the command reports that as a sweep does.
 //!
 //! A run that finishes is repeated in this process, which streams its trace and output. For any other run, a second
 //! copy of this command prints the trace.
@@ -43,7 +43,8 @@ pub(crate) fn set_up_copy() -> Result<()> {
     Ok(())
 }
 
-/// The report of a run that ends its process; none if it does not.
+/// Makes the run in a worker. Returns its report if it ends that process, and `None` if it does not or if this process
+/// uses no workers.
 ///
 /// # Errors
 ///
@@ -71,12 +72,15 @@ pub(crate) fn death(task: Task<'_>, seed: u64, workers: Workers, limits: Limits)
 /// If the copy cannot be started, or the output cannot be written.
 pub(crate) fn show_trace(limits: Limits, console: &Console) -> Result<()> {
     // The copy finds the programs of a bundle by itself, and their list may be too long for a variable.
-    let executables = Some(Executables::provided()).filter(|it| it.root.is_none()).unwrap_or_default();
+    let provided = Executables::provided();
+    let executables = if provided.root.is_none() { provided } else { Executables::default() };
     let setup = serde_json::to_string(&(limits, executables))?;
+
     let mut command = Command::new(std::env::current_exe().context("cannot find the executable of this program")?);
     command.args(std::env::args_os().skip(1)).env(COPY, setup);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
     let mut child = command.spawn().context("cannot start a copy of this program")?;
+
     let output = child.stdout.take().context("the copy has no output")?;
     let mut lines = BufReader::new(output).split(b'\n').map_while(Result::ok);
     let written =

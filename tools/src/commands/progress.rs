@@ -11,7 +11,7 @@ use crate::commands::console::Console;
 /// How often a line is written to a log.
 const LINE_EVERY: Duration = Duration::from_secs(5);
 
-/// Takes the bar from the screen when dropped.
+/// The progress display of one search. Dropping it removes the bar from the screen.
 struct Bar<'a> {
     console: &'a Console,
     bar: Option<ProgressBar>,

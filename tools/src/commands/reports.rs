@@ -1,4 +1,5 @@
-//! The end of `sweep` and `merge`: one summary becomes the screen or JSON, the files, and the exit code.
+//! The last step of `sweep` and `merge`. It prints the summary as text or JSON, writes the report files, and derives
+//! the exit code.
 
 use std::path::{Path, PathBuf};
 
@@ -46,12 +47,17 @@ impl Reports {
         work: impl FnOnce(&Files) -> Result<Summary>,
     ) -> Result<Exit> {
         let files = Files::begin(self.junit.as_deref(), self.markdown.as_deref(), lcov)?;
-        let mut summary = work(&files).inspect_err(|error| {
-            let (text, exit) = error::describe(error, None);
-            let verdict = if exit == Exit::BadInput { SweepVerdict::BadInput } else { SweepVerdict::HarnessFailed };
-            // If this fails too, the files still say that the sweep has not ended.
-            let _ = files.write_notice(verdict, &text);
-        })?;
+        let mut summary = match work(&files) {
+            Ok(summary) => summary,
+            Err(error) => {
+                let (text, exit) = error::describe(&error, None);
+                let verdict = if exit == Exit::BadInput { SweepVerdict::BadInput } else { SweepVerdict::HarnessFailed };
+                // If this fails too, the files still say that the sweep has not ended.
+                let _ = files.write_notice(verdict, &text);
+                return Err(error);
+            }
+        };
+
         let fail = |summary: &mut Summary, error: anyhow::Error| {
             summary.errors.push(format!("{error:#}"));
             // The error changes the verdict, so what can still be written is written again.
@@ -60,17 +66,22 @@ impl Reports {
         if let Err(error) = files.write(&summary) {
             fail(&mut summary, error);
         }
-        let printed = match self.json {
-            true => console.json(&summary.line()),
-            false => console.print(&screen::text(&summary, registry, console.width(), self.verbose)),
+        let printed = if self.json {
+            console.json(&summary.line())
+        } else {
+            console.print(&screen::text(&summary, registry, console.width(), self.verbose))
         };
         if let Err(error) = printed {
             fail(&mut summary, error);
         }
+
         for line in &summary.unfinished {
             console.say(&format!("not complete: {line}\n"));
         }
-        if let Some(file) = lcov.filter(|_| summary.code_coverage.iter().flatten().all(|it| it.by_file.is_empty())) {
+        let has_line_tables = summary.code_coverage.iter().flatten().any(|executable| !executable.by_file.is_empty());
+        if let Some(file) = lcov
+            && !has_line_tables
+        {
             console.say(&format!("`{}` has no records, because no executable has line tables\n", file.display()));
         }
         if let Some(context) = &summary.trends {

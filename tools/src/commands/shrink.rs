@@ -74,15 +74,18 @@ pub(crate) fn run(args: &ShrinkArgs, registry: &Registry<'_>, console: &Console,
     let destination = destination.transpose()?;
     let (subject, seed) = origin::of(&args.run, registry, console)?;
     let batch = args.parallel.batch(workers, console).interruptible()?;
+
     let cpu_before = cpu::used();
     let failing = origin::failing(&subject, seed, &args.run, &batch)?;
     let (original, shrunk) = smallest(failing, &subject, &batch, args.runs, args.time)?;
     batch.end_idle_workers();
     let cpu = cpu::used().saturating_sub(cpu_before);
+
     let output = Output { subject: &subject, original: &original, shrunk: &shrunk, cpu };
     // The search may have taken hours, so a result that cannot be written after all is printed instead.
     let written = destination.map(|file| file.write(output.scenario(Some(file.path())))).transpose();
-    match args.output.as_deref().filter(|_| written.is_ok()) {
+    let written_file = if written.is_ok() { args.output.as_deref() } else { None };
+    match written_file {
         Some(file) if args.json => console.json(&output.json(Some(file)))?,
         Some(file) => console.print(&output.summary(Some(file)))?,
         None if args.json => console.json(&output.json(None))?,

@@ -23,7 +23,10 @@ fn is_excerpt(line: &str) -> bool {
     strip_str(line).to_string().split_once(" | ").is_some_and(|(number, _)| number.trim().parse::<usize>().is_ok())
 }
 
-/// Continuation lines align with the last column of a row. A column in the right half moves to the next line.
+/// Wraps one line, which may be a row of a table.
+///
+/// The continuation lines of a row align with its last column. If that column begins in the right half of the terminal,
+/// it moves to the next line as a whole. The continuation lines of a shell comment begin with `#` again.
 fn wrap_line(line: &str, width: usize) -> String {
     let words = words(line);
     let Some(&(indent, first)) = words.first() else { return String::new() };
@@ -36,6 +39,7 @@ fn wrap_line(line: &str, width: usize) -> String {
     } else {
         " ".repeat(indent)
     };
+
     let mut text = " ".repeat(indent) + first;
     let mut column = indent + columns(first);
     for (index, &(gap, word)) in words.iter().enumerate().skip(1) {
@@ -78,12 +82,17 @@ fn words(line: &str) -> Vec<(usize, &str)> {
     words
 }
 
-/// A command ends with its line, its code span, its clause or its column, but not inside a quoted argument.
+/// The length of the command at the start of `text`. A command ends with its line, its code span, its clause or its
+/// column, but not inside a quoted argument.
 fn command_len(text: &str) -> usize {
     let mut is_quoted = false;
-    let end = text.char_indices().find(|&(at, c)| {
-        is_quoted ^= c == '\'' && !text[..at].ends_with('\\');
-        !is_quoted && (matches!(c, '`' | ';') || text[at..].starts_with("  "))
-    });
-    end.map_or(text.len(), |(at, _)| at)
+    for (at, c) in text.char_indices() {
+        if c == '\'' && !text[..at].ends_with('\\') {
+            is_quoted = !is_quoted;
+        }
+        if !is_quoted && (matches!(c, '`' | ';') || text[at..].starts_with("  ")) {
+            return at;
+        }
+    }
+    text.len()
 }

@@ -17,8 +17,9 @@ pub(crate) fn errors(registry: &Registry<'_>) -> Vec<ScenarioError> {
     registry.entries().iter().filter_map(of_system).chain(of_sites(registry)).collect()
 }
 
-/// `planted!` sites that nothing can enable: no system declares a bug of their name. Crates of which no line is
-/// declared have their systems in another program.
+/// Reports the `planted!` sites that nothing can enable, because no system declares a bug of their name.
+///
+/// A crate is skipped if none of its sites is declared, because its systems then belong to another program.
 fn of_sites(registry: &Registry<'_>) -> Option<ScenarioError> {
     let declared = registry.entries().iter().flat_map(|entry| &entry.description.planted);
     let problems = undeclared(&PROBES, &declared.map(|bug| bug.name.as_str()).collect::<Vec<_>>());
@@ -42,8 +43,8 @@ fn undeclared(probes: &[Probe], declared: &[&str]) -> Vec<Diagnostic> {
 fn of_system(entry: &Entry<'_>) -> Option<ScenarioError> {
     let description = &entry.description;
     let mut problems: Vec<Diagnostic> = description.errors().into_iter().map(Diagnostic::error).collect();
-    // A system whose scenarios are all elsewhere is not tested here. An installed `dst` runs in other projects, whose
-    // `scenarios/kv` is their own.
+    // The scenarios are checked only if this project has some for the system. They are not checked in an installed
+    // `dst`, which runs in other projects, where a directory such as `scenarios/kv` is unrelated to its systems.
     if scenarios::has(&description.name) && text::dst() == text::ALIAS {
         problems.extend(description.planted.iter().flat_map(|bug| scenarios_of(bug, &description.name)));
     }
@@ -51,7 +52,7 @@ fn of_system(entry: &Entry<'_>) -> Option<ScenarioError> {
     (!problems.is_empty()).then(|| ScenarioError::new(Source::new(&name, ""), problems))
 }
 
-/// Scenarios that a bug names and that are not there, or another system's.
+/// Reports the scenarios in a bug's `found_by` that do not exist, or that belong to another system.
 fn scenarios_of(bug: &PlantedInfo, system: &str) -> Vec<Diagnostic> {
     let mut problems = Vec::new();
     for search in &bug.found_by {

@@ -1,7 +1,7 @@
 //! `dst check`: reports errors in scenarios, and warns of settings that can have no effect.
 //!
-//! The command runs nothing, but for the setup phase with `--plan`. `sweep` and `replay` reject the same errors; only
-//! `check` shows warnings, and errors in the declarations of planted bugs.
+//! The command makes no runs, except that `--plan` runs the setup phase. `sweep` and `replay` reject the same errors;
+//! only `check` shows warnings, and errors in the declarations of planted bugs.
 
 mod declared;
 mod plan;
@@ -77,11 +77,14 @@ pub(crate) fn run(args: &CheckArgs, registry: &Registry<'_>, console: &Console) 
     for findings in paths.iter().map(|path| scenarios::examine(path, registry).findings).chain(declared) {
         totals.add(&findings);
         if args.json {
-            lines(&findings).iter().try_for_each(|line| console.json(line))?;
+            for line in lines(&findings) {
+                console.json(&line)?;
+            }
         } else if !findings.diagnostics().is_empty() {
             console.print(&format!("{}\n\n", findings.render_within(true, console.columns())))?;
         }
     }
+
     let denied = args.deny_warnings && totals.warnings > 0;
     let exit = if totals.errors > 0 || denied { Exit::BadInput } else { Exit::Passed };
     if args.json {

@@ -34,11 +34,13 @@ pub(crate) fn run(args: &CheckArgs, registry: &Registry<'_>, console: &Console) 
     let instance = loaded.entry.system.instantiate(plan.system_params());
     let instance = instance.map_err(|error| BadScenarios::from(loaded.scenario.system_error(&plan, &error)))?;
     let plan = plan.with_defaults(instance.as_ref());
+
     let begins = main_begins(loaded.entry.system, &loaded.scenario, seed).map_err(|error| match error {
         RunError::Scenario(error) => BadScenarios::from(*error).into(),
         error => anyhow::Error::new(error),
     })?;
     let planned = timeline(&plan, seed, begins.unwrap_or(0));
+
     let preview = Preview { loaded: &loaded, plan: &plan, seed, begins, planned: &planned };
     if args.json {
         console.json(&line(&preview))?;
@@ -64,7 +66,7 @@ struct Preview<'a> {
     planned: &'a [Planned],
 }
 
-/// This is a stable interface: fields may be added, but are never renamed.
+/// The plan as JSON. This is a stable interface: fields may be added, but are never renamed.
 fn line(preview: &Preview<'_>) -> serde_json::Value {
     let Preview { loaded, plan, seed, begins, planned } = *preview;
     let each = |planned: &Planned| {

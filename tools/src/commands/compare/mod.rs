@@ -77,9 +77,9 @@ pub(crate) struct Side {
     pub system: String,
     /// How many runs failed.
     pub failed: u64,
-    /// The gravest result of a run.
+    /// The exit code for the worst result of any run.
     pub exit: Exit,
-    /// By place in the run.
+    /// The statistics for each phase, and for each side of a partition.
     pub seen: BTreeMap<Place, Stats>,
 }
 
@@ -99,7 +99,7 @@ pub(crate) struct Stats {
     pub lost: u64,
 }
 
-/// Compares.
+/// Runs the scenario with both systems, and prints the comparison.
 ///
 /// # Errors
 ///
@@ -114,6 +114,7 @@ pub(crate) fn run(args: &CompareArgs, registry: &Registry<'_>, console: &Console
         let title = format!("`{}` is already a scenario of `{}`", args.scenario.display(), args.with);
         return Err(BadInput::error(title, "pass a different system to --with"));
     }
+
     let other = scenarios::load_as(&args.scenario, &args.with, registry).map_err(BadScenarios::from)?;
     executables::prepare([own.entry.system, other.entry.system], console)?;
     let sides = [measure(&own, args)?, measure(&other, args)?];
@@ -127,6 +128,7 @@ pub(crate) fn run(args: &CompareArgs, registry: &Registry<'_>, console: &Console
             "use a scenario with a `partition` fault, such as scenarios/ring/cap.toml in a clone of Seedbed",
         ));
     }
+
     if args.json {
         console.json(&table::json(&sides, args))?;
     } else {
@@ -148,9 +150,10 @@ fn measure(loaded: &Loaded<'_>, args: &CompareArgs) -> Result<Side> {
             side.failed += 1;
             side.exit = side.exit.max(report.outcome.into());
         }
+
         let history = report.history.unwrap_or_default();
         let partitions = partitions.take();
-        let wrong = reads::wrong(&history);
+        let anomalies = reads::anomalies(&history);
         for (at, line) in history.iter().enumerate().filter(|(_, line)| reads::key(line).is_some()) {
             let seen = side.seen.entry(partitions.place(line, &history)).or_default();
             seen.ops += 1;
@@ -158,8 +161,8 @@ fn measure(loaded: &Loaded<'_>, args: &CompareArgs) -> Result<Side> {
                 seen.ok += 1;
                 seen.latency_ns.record(ended - line.invoked_ns);
             }
-            seen.stale += u64::from(wrong.stale.contains(&at));
-            seen.lost += u64::from(wrong.lost.contains(&at));
+            seen.stale += u64::from(anomalies.stale.contains(&at));
+            seen.lost += u64::from(anomalies.lost.contains(&at));
         }
     }
     Ok(side)

@@ -1,4 +1,4 @@
-//! When the network was partitioned, and how.
+//! Records the partitions of a run, and assigns each operation to the time before, during or after a partition.
 
 use std::mem;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use seedbed::history::Line;
 use seedbed::trace::{Fault, FaultClass, Kind, Payload, Record, Recorder};
 
-/// A place in a run, as a client sees the run.
+/// When an operation was invoked relative to the partitions, and on which side.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Place {
     /// Before the first partition.
@@ -21,9 +21,11 @@ pub(crate) enum Place {
 #[derive(Default)]
 pub(crate) struct Partitions(Vec<Cut>);
 
+/// One partition, with the virtual times at which it began and was undone.
 struct Cut {
     fault: Box<Fault>,
     from: u64,
+    /// `u64::MAX` as long as it has not been undone.
     to: u64,
 }
 
@@ -41,15 +43,15 @@ impl CutRecorder {
 impl Partitions {
     /// A collector, and the recorder that feeds it.
     pub(crate) fn recorder() -> (CutRecorder, Recorder) {
-        let heard = CutRecorder::default();
-        let partitions = heard.clone();
+        let collector = CutRecorder::default();
+        let partitions = collector.clone();
         let sink = move |record: Record| {
             partitions.0.lock().unwrap_or_else(PoisonError::into_inner).note(record.at_ns, record.payload);
         };
-        (heard, Recorder::new(Box::new(sink)).only([Kind::Fault]))
+        (collector, Recorder::new(Box::new(sink)).only([Kind::Fault]))
     }
 
-    /// A fault begins, or is undone.
+    /// Notes that a fault begins or is undone. Faults other than partitions are ignored.
     fn note(&mut self, now: u64, payload: Payload) {
         match payload {
             Payload::Fault(fault) if fault.class == FaultClass::Partition => {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedbed::history::{Ended, Line};
 use serde_json::Value;
 
-/// Operations, by their places in the history.
+/// The anomalous operations of a history, by their indices.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Anomalies {
     /// Reads that returned only values which an acknowledged write had replaced before the read began.
@@ -17,22 +17,31 @@ pub(crate) struct Anomalies {
 /// The invocation and acknowledgement times of a write.
 #[derive(Clone, Copy)]
 struct Write {
-    place: usize,
+    index: usize,
     invoked: u64,
     ended: Option<u64>,
 }
 
 impl Write {
+    /// Whether this write was acknowledged before the other one was invoked.
     fn is_older(&self, than: &Write) -> bool {
         self.ended.is_some_and(|ended| ended < than.invoked)
     }
 }
 
+/// A successful read.
+struct Read {
+    index: usize,
+    invoked: u64,
+    values: Vec<String>,
+}
+
+/// The operations on one key.
 #[derive(Default)]
 struct Key {
+    /// The writes, by the value that they wrote.
     writes: BTreeMap<String, Write>,
-    /// The completed reads: index, invocation time and returned values.
-    reads: Vec<(usize, u64, Vec<String>)>,
+    reads: Vec<Read>,
 }
 
 /// The key of a single-key read or write.
@@ -49,38 +58,46 @@ fn written(line: &Line) -> Option<&Value> {
     }
 }
 
-/// Checks a history.
-pub(crate) fn wrong(history: &[Line]) -> Anomalies {
+/// Finds the stale reads and lost writes of a history.
+pub(crate) fn anomalies(history: &[Line]) -> Anomalies {
     let mut keys: BTreeMap<String, Key> = BTreeMap::new();
-    for (place, line) in history.iter().enumerate() {
+    for (index, line) in history.iter().enumerate() {
         let Some(key) = key(line) else { continue };
         let key = keys.entry(key).or_default();
         let ended = line.ended_ns.filter(|_| line.outcome == Some(Ended::Ok));
         if let Some(value) = written(line) {
-            key.writes.insert(text(value), Write { place, invoked: line.invoked_ns, ended });
+            key.writes.insert(text(value), Write { index, invoked: line.invoked_ns, ended });
         } else if ended.is_some() {
-            key.reads.push((place, line.invoked_ns, values(&line.result)));
+            key.reads.push(Read { index, invoked: line.invoked_ns, values: values(&line.result) });
         }
     }
-    let mut wrong = Anomalies::default();
+    let mut anomalies = Anomalies::default();
     for key in keys.values() {
-        key.judge(&mut wrong);
+        key.check(&mut anomalies);
     }
-    wrong
+    anomalies
 }
 
 impl Key {
-    fn judge(&self, wrong: &mut Anomalies) {
-        for (place, invoked, found) in &self.reads {
-            let is_replaced =
-                |write: &Write| write.ended.is_some_and(|ended| ended < *invoked) && self.is_older(found, write);
-            if self.writes.values().any(is_replaced) {
-                wrong.stale.insert(*place);
+    fn check(&self, anomalies: &mut Anomalies) {
+        for read in &self.reads {
+            if self.writes.values().any(|write| self.has_missed(read, write)) {
+                anomalies.stale.insert(read.index);
             }
         }
-        let Some((_, invoked, found)) = self.reads.iter().max_by_key(|(_, invoked, _)| *invoked) else { return };
-        let acknowledged = self.writes.values().filter(|write| write.ended.is_some_and(|ended| ended < *invoked));
-        wrong.lost.extend(acknowledged.filter(|write| self.is_older(found, write)).map(|write| write.place));
+
+        let Some(last_read) = self.reads.iter().max_by_key(|read| read.invoked) else { return };
+        for write in self.writes.values() {
+            if self.has_missed(last_read, write) {
+                anomalies.lost.insert(write.index);
+            }
+        }
+    }
+
+    /// Whether a read returned only values that are older than a write, although it began after that write had been
+    /// acknowledged.
+    fn has_missed(&self, read: &Read, write: &Write) -> bool {
+        write.ended.is_some_and(|ended| ended < read.invoked) && self.is_older(&read.values, write)
     }
 
     /// Whether all the values are older than a write. A value without a known writer is not older.
@@ -124,7 +141,7 @@ mod tests {
     fn what_is_older_than_an_acknowledged_write_is_stale() {
         let put = |at, value: u64| line(at, json!({ "value": value }), json!([]));
         let get = |at, found: &[u64]| line(at, Value::Null, json!(found));
-        let stale = |history: &[Line]| Vec::from_iter(wrong(history).stale);
+        let stale = |history: &[Line]| Vec::from_iter(anomalies(history).stale);
         assert_eq!(stale(&[put(0, 1), put(10, 2), get(20, &[1]), get(30, &[2])]), [2]);
         // A read is fresh if one of its values is new, or was written concurrently.
         assert_eq!(stale(&[put(0, 1), put(10, 2), get(20, &[1, 2]), get(30, &[2])]), [0; 0]);
@@ -142,7 +159,7 @@ mod tests {
     fn a_write_is_lost_if_the_last_read_is_older() {
         let put = |at, value: u64| line(at, json!({ "value": value }), json!([]));
         let get = |at, found: &[u64]| line(at, Value::Null, json!(found));
-        let lost = |history: &[Line]| Vec::from_iter(wrong(history).lost);
+        let lost = |history: &[Line]| Vec::from_iter(anomalies(history).lost);
         assert_eq!(lost(&[put(0, 1), put(10, 2), get(20, &[1])]), [1]);
         assert_eq!(lost(&[put(0, 1), put(10, 2), get(20, &[1]), get(30, &[2])]), [0; 0]);
         assert_eq!(lost(&[put(0, 1), get(20, &[])]), [0]);

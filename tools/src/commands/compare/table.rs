@@ -1,4 +1,4 @@
-//! The result of a comparison.
+//! Formats the result of `dst compare` as a table or as JSON.
 
 use comfy_table::{CellAlignment, Table, presets};
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use super::{CompareArgs, Side, Stats};
 use crate::base::text::{count, short};
 use crate::report::table;
 
-/// For a terminal.
+/// The comparison as a table for a terminal.
 pub(crate) fn text(sides: &[Side], seeds: u64, width: usize) -> String {
     let mut table = Table::new();
     table.load_style(presets::NOTHING).enforce_styling().style_text_only();
@@ -47,7 +47,7 @@ fn figures(seen: &Stats) -> [String; 3] {
     [format!("{:.1} %", 100.0 * seen.ok as f64 / seen.ops as f64), at(50), at(99)]
 }
 
-/// For programs.
+/// The comparison as JSON.
 pub(crate) fn json(sides: &[Side], args: &CompareArgs) -> Value {
     let row = |(place, seen): (&Place, &Stats)| {
         let (phase, clients) = match place {
@@ -63,7 +63,10 @@ pub(crate) fn json(sides: &[Side], args: &CompareArgs) -> Value {
         }
         row
     };
-    let side = |side: &Side| json!({ "system": side.system, "failed": side.failed, "seen": side.seen.iter().map(row).collect::<Vec<_>>() });
+    let side = |side: &Side| {
+        let seen: Vec<Value> = side.seen.iter().map(row).collect();
+        json!({ "system": side.system, "failed": side.failed, "seen": seen })
+    };
     json!({
         "type": "comparison",
         "scenario": args.scenario.display().to_string(),

@@ -1,7 +1,6 @@
 //! `dst explain --diff`: shows the first difference between two runs.
 
 use std::convert::Infallible;
-
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow};
@@ -94,6 +93,7 @@ pub(super) fn print(
             None => with_run(RunArgs { scenario: file.clone(), seed: None, ..run.clone() })?,
         },
     };
+
     if args.json {
         let parting = divergence.as_ref().map(Divergence::json);
         return console.json(&json!({ "type": "diff", "runs": names, "parting": parting }));
@@ -149,7 +149,7 @@ fn first_difference(one: &mut Trace<'_>, other: &mut Trace<'_>) -> Result<Option
     Divergence::find(one, other, CONTEXT).map_err(|why| anyhow!(why))
 }
 
-/// Returns the text of the file if it is a trace, that is, if it begins with a time.
+/// Returns the text of the file if it is a trace, that is, if it begins with a time. A damaged trace is an error.
 fn read_trace(path: &Path) -> Result<Option<String>> {
     let is_event = |line: &str| {
         let seconds = line.split_whitespace().next().and_then(|time| time.strip_suffix('s'));

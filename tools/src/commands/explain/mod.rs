@@ -104,10 +104,11 @@ pub(crate) fn run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console
 /// Writes the page, or prints the summary.
 fn show_run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batch: Batch) -> Result<()> {
     let path = args.output.as_deref().unwrap_or(Path::new("run.html"));
-    let file = (!args.text).then(|| Destination::check_or_force(path, Kind::Page, args.force)).transpose()?;
+    let file = if args.text { None } else { Some(Destination::check_or_force(path, Kind::Page, args.force)?) };
     let (subject, seed) = origin::of(&args.run, registry, console)?;
     let options = RecordOptions { last: Some(page::MAX_EVENTS), ..RecordOptions::default() };
     let run = origin::record(&subject, seed, &args.run, batch.workers, batch.limits, options)?;
+
     if let Some(file) = file {
         let chart = if args.likelihood.is_wanted {
             Some(likelihood::html(&args.likelihood, &subject, &run, &batch)?)
@@ -119,8 +120,11 @@ fn show_run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batc
     } else {
         console.print(&story::Story::of(&run).text())?;
     }
+
+    // If the failure follows a power loss, report the file systems on which it still occurs.
     let observer = Arc::new(OnlyProgress(batch.observer.clone()));
-    let (task, batch) = (subject.task(), Batch { observer, ..batch });
+    let batch = Batch { observer, ..batch };
+    let task = subject.task();
     let found = file_systems::of(&run.report, &task, &batch)?;
     if found.is_none() && file_systems::is_loss_irrelevant(&run.report, &task, &batch)? {
         return console.print(LOSS_IS_IRRELEVANT);

@@ -89,6 +89,7 @@ pub(crate) fn run(args: &ListArgs, registry: &Registry<'_>, console: &Console) -
             None => paths.push(as_path(name, &all)?),
         }
     }
+
     let (mut scenarios, errors) = load(&paths, registry)?;
     if paths.is_empty() && !named.is_empty() {
         scenarios.retain(|line| args.names.contains(&line.system));
@@ -100,6 +101,7 @@ pub(crate) fn run(args: &ListArgs, registry: &Registry<'_>, console: &Console) -
         faults: What::names().collect(),
         mutations: seedbed::Mutation::ALL.iter().map(|mutation| mutation.name()).collect(),
     };
+
     let width = console.width();
     if args.json {
         console.json(&listing)?;
@@ -115,7 +117,11 @@ pub(crate) fn run(args: &ListArgs, registry: &Registry<'_>, console: &Console) -
         }
         console.print(&sections.join("\n"))?;
     }
-    Ok(if errors.is_empty() { Exit::Passed } else { error::print(&BadScenarios(errors).into(), console) })
+
+    if errors.is_empty() {
+        return Ok(Exit::Passed);
+    }
+    Ok(error::print(&BadScenarios(errors).into(), console))
 }
 
 /// Takes an argument that names no system as a path. A single word that does not exist was probably meant as a system.

@@ -17,7 +17,7 @@ const LIST_COLUMN: usize = 14;
 /// The column in which the documentation of an event begins.
 const DOC_COLUMN: usize = 6;
 
-/// A longer default or type shifts only the rest of its own row.
+/// The greatest widths of the columns for defaults and types. A longer value shifts only the rest of its own row.
 const MAX_DEFAULT_WIDTH: usize = 14;
 const MAX_TYPE_WIDTH: usize = 18;
 

@@ -203,6 +203,7 @@ fn strongest(text: &str) -> Result<String, String> {
 }
 
 impl Test {
+    /// Rejects unsupported flags, and combinations that could have no effect.
     fn check(&self) -> Result<()> {
         let (title, help) = if !self.nodes.is_empty() {
             ("nodes cannot be named", "use --node-count; the nodes are always named n0, n1 and so on")
@@ -237,8 +238,11 @@ impl Test {
             Concurrency::Total(clients) => clients,
             Concurrency::PerNode(clients) => clients.saturating_mul(self.node_count),
         };
-        // As in Maelstrom, whose other workloads always wait for 5 seconds.
-        let timeout = self.latency.filter(|ms| self.workload == "lin-kv" && *ms > 100);
+
+        // As in Maelstrom, lin-kv waits ten times the latency if that is more than a second. Its other workloads always
+        // wait for 5 seconds.
+        let long_latency = self.latency.filter(|ms| self.workload == "lin-kv" && *ms > 100);
+        let timeout = long_latency.map(|ms| format!("{}ms", 10 * u64::from(ms)));
         let keys: [(&str, Option<Value>); _] = [
             ("name", Some("maelstrom".into())),
             ("workload", Some(self.workload.as_str().into())),
@@ -248,7 +252,7 @@ impl Test {
             ("mounts", list(mounts)),
             ("nodes", Some(self.node_count.into())),
             ("clients", Some(clients.into())),
-            ("timeout", timeout.map(|ms| format!("{ms}0ms").into())),
+            ("timeout", timeout.map(Value::from)),
             ("availability", self.availability.map(Value::from)),
             ("topology", self.topology.clone().map(Value::from)),
             ("consistency_model", self.consistency_models.clone().map(Value::from)),
@@ -277,7 +281,8 @@ impl Test {
     }
 
     fn scenario(&self) -> Result<ScenarioFile> {
-        let (main, rate) = (Time::new(self.time_limit).to_string(), self.rate);
+        let main = Time::new(self.time_limit).to_string();
+        let rate = self.rate;
         let run = toml! {
             main = main
             quiet = "60s"
@@ -287,7 +292,8 @@ impl Test {
         let (system, network) = (self.system()?, self.network()?);
         let mut file = ScenarioFile { system, run, network, workloads: vec![requests], ..ScenarioFile::default() };
 
-        // On average, a fault begins once in an interval and lasts for half of one.
+        // On average, a fault begins once in an interval and lasts for half of one. The period is drawn from 0.1 to
+        // 1.9 intervals, and the duration from 0.1 to 0.9.
         let interval = self.nemesis_interval.unwrap_or((self.time_limit / 2).min(Duration::from_secs(10)));
         let up_to = |tenths| Every::Drawn { draw: (Time::new(interval / 10), Time::new(interval * tenths / 10)) };
         for nemesis in Nemesis::value_variants().iter().filter(|nemesis| self.nemesis.contains(nemesis)) {
@@ -312,7 +318,7 @@ impl Test {
             toml! { bridge = "node" },
             toml! { ring = "node" },
         ];
-        // A bridge needs three nodes, and a ring four.
+        // A bridge needs three nodes and a ring four, so with n nodes the first n kinds are possible.
         partitions.truncate(self.node_count as usize);
         partitions
     }
@@ -327,11 +333,14 @@ pub(crate) fn run(args: MaelstromArgs, registry: &Registry<'_>, console: &Consol
     let MaelstromArgs { test, seeds, output, parallel, reports, bundles } = args;
     test.check()?;
     let text = test.scenario()?.to_string();
-    // Other flags give another file, so that the replay lines of earlier commands stay true.
+    // The name has a hash of the scenario, so that the replay commands that were printed for other flags stay valid.
     let hash = XxHash3_64::oneshot(text.as_bytes()) >> 40;
     let file = output.unwrap_or_else(|| format!("store/{}-{hash:06x}.toml", test.workload).into());
+
+    // Parsing a command line gives all other flags of the sweep their defaults.
     let sweep = SweepArgs::augment_args(clap::Command::new("sweep")).try_get_matches_from(["sweep", "--seeds", &seeds]);
     let mut sweep = sweep.and_then(|flags| SweepArgs::from_arg_matches(&flags)).map_err(super::error::Usage)?;
+
     output::prepare_directory(files::directory(&file))?;
     Destination::check(&file, output::Kind::Scenario)?.write(text)?;
     console.say(&format!("the scenario is {}\n", file.display()));
@@ -341,6 +350,7 @@ pub(crate) fn run(args: MaelstromArgs, registry: &Registry<'_>, console: &Consol
             file.display()
         ));
     }
+
     sweep.scenarios = vec![file];
     sweep.parallel = parallel;
     sweep.reports = reports;

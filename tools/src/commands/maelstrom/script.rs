@@ -1,4 +1,7 @@
-//! What a node that is a script needs of the host. Maelstrom runs it with all files, so its users name none.
+//! Guesses the mounts and environment variables that a node needs if it is a script.
+//!
+//! Under Maelstrom a node sees all files of the host, so its command line names none. A simulated node sees only what
+//! its scenario mounts, which must therefore include the script's project and its interpreter.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
@@ -32,31 +35,45 @@ impl Host {
         Host { path, java_home: env::var_os("JAVA_HOME").and_then(|home| fs::canonicalize(home).ok()) }
     }
 
-    /// A script needs its own project, and the installation of each command that it names. An executable needs nothing.
+    /// Determines the needs of a node's command. A script needs its own project, and the installation of each command
+    /// that it names. A binary needs nothing.
     pub(super) fn needs(&self, command: &str) -> Needs {
         let script = if command.contains('/') { Some(command.into()) } else { self.find(command) };
-        let script = script.and_then(|script| script.canonicalize().ok());
-        let Some((text, script)) = script.and_then(|script| Some((launching_text(&script)?, script))) else {
-            return Needs::default();
-        };
+        let Some(script) = script.and_then(|script| script.canonicalize().ok()) else { return Needs::default() };
+        let Some(text) = launching_text(&script) else { return Needs::default() };
+
+        // The script is not parsed. Any word counts that is a command in PATH, or the absolute path of some code.
         let words: BTreeSet<_> = text.split(|c: char| !c.is_alphanumeric() && !"/._-+@".contains(c)).collect();
         let commands: Vec<_> = words.iter().filter_map(|word| self.find(word)).collect();
         let named = words.iter().map(PathBuf::from).filter(|path| path.is_absolute() && is_code(path));
         let files: Vec<_> = commands.iter().cloned().chain(named).chain([script]).collect();
+        let java_home = if words.contains("JAVA_HOME") { self.java_home.clone() } else { None };
+
+        // For a symbolic link, the projects of both the link and its target are mounted.
         let targets = files.iter().filter_map(|file| file.canonicalize().ok());
-        let java_home = self.java_home.clone().filter(|_| words.contains("JAVA_HOME"));
         let projects = targets.chain(files.clone()).filter_map(|file| project_of(&file));
         let mounts = outermost(projects.chain(java_home.clone()).chain(LIBRARIES.map(PathBuf::from)).collect());
-        let env = [("PATH", self.path_for(&commands)), ("JAVA_HOME", java_home.map(|home| home.display().to_string()))];
-        Needs { mounts, env: env.into_iter().filter_map(|(name, value)| Some((name, value?))).collect() }
+
+        let mut env = BTreeMap::new();
+        if let Some(path) = self.path_for(&commands) {
+            env.insert("PATH", path);
+        }
+        if let Some(home) = java_home {
+            env.insert("JAVA_HOME", home.display().to_string());
+        }
+        Needs { mounts, env }
     }
 
     /// The command that the user's shell would run for a bare name.
     fn find(&self, name: &str) -> Option<PathBuf> {
-        self.path.iter().filter(|_| !name.contains('/')).map(|it| it.join(name)).find(|it| is_code(it))
+        if name.contains('/') {
+            return None;
+        }
+        self.path.iter().map(|directory| directory.join(name)).find(|file| is_code(file))
     }
 
-    /// A PATH in which the node finds these commands, if its usual one does not do.
+    /// A PATH in which the node finds these commands, in the order of the user's PATH. Returns `None` if they are all
+    /// in the standard directories.
     fn path_for(&self, commands: &[PathBuf]) -> Option<String> {
         let in_order = self.path.iter().flat_map(|entry| commands.iter().filter(move |it| it.parent() == Some(entry)));
         let others = in_order.filter_map(|command| directory_of(command)).filter(|it| !is_standard(it));
@@ -66,11 +83,16 @@ impl Host {
     }
 }
 
-/// The part of a script that may name commands: its first line, and for a shell all lines but comments.
+/// The part of a script that may name commands: its first line, and for a shell all lines but comments. Returns
+/// `None` if the file is not a script.
 fn launching_text(script: &Path) -> Option<String> {
     let mut magic = [0; 2];
-    File::open(script).ok()?.read_exact(&mut magic).ok().filter(|()| magic == *b"#!")?;
-    // An executable archive is a script with binary data at its end.
+    File::open(script).ok()?.read_exact(&mut magic).ok()?;
+    if magic != *b"#!" {
+        return None;
+    }
+
+    // An executable archive is a script with binary data at its end, so only the text before that data is used.
     let bytes = fs::read(script).ok()?;
     let mut lines = bytes.utf8_chunks().next()?.valid().lines();
     let first = lines.next()?;
@@ -92,7 +114,8 @@ fn is_standard(directory: &Path) -> bool {
 /// Where the node should find a command. A runtime looks for its libraries beside its executable, and a mount hides
 /// symbolic links, so they are followed here. Only a virtual environment of Python is meant to be found by the link.
 fn directory_of(command: &Path) -> Option<PathBuf> {
-    let (own, real) = (command.parent()?, command.canonicalize().ok()?.with_file_name(command.file_name()?));
+    let own = command.parent()?;
+    let real = command.canonicalize().ok()?.with_file_name(command.file_name()?);
     let follows = real.exists() && !own.with_file_name("pyvenv.cfg").exists();
     Some(if follows { real.parent()? } else { own }.to_owned())
 }
@@ -102,7 +125,7 @@ fn project_of(file: &Path) -> Option<PathBuf> {
     let directory = file.parent().filter(|directory| !is_standard(directory))?;
     let installation = directory.parent().filter(|_| directory.ends_with("bin") || directory.ends_with("shims"));
     let work_tree = directory.ancestors().find(|it| it.join(".git").exists());
-    // The root of a node is its disk.
+    // The root directory is never chosen, because on a node it is the node's own disk.
     [work_tree, installation, Some(directory)].into_iter().flatten().find(|it| it.parent().is_some()).map(Into::into)
 }
 

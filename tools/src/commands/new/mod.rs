@@ -1,4 +1,4 @@
-//! `dst new`: files to start from.
+//! `dst new`: creates a scenario, a crate with a native system, or workflows for GitHub Actions from templates.
 
 mod programs;
 mod scenario;
@@ -140,12 +140,14 @@ fn scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) 
             "to test your own server, use the system `programs`",
         ));
     }
+
     let name = args.name.strip_suffix(".toml").unwrap_or(&args.name);
     let is_plain = |c: char| c.is_alphanumeric() || "-_.+".contains(c);
     if name.is_empty() || name.starts_with(['.', '-']) || !name.chars().all(is_plain) {
         let help = "use letters, digits, `-` and `_`, as in slow-leader; the file is scenarios/SYSTEM/NAME.toml";
         return Err(BadInput::error(format!("{:?} is not a valid scenario name", args.name), help));
     }
+
     let file = scenarios::of(&args.system, name);
     let path = file.display().to_string();
     let text = match (entry, preset) {
@@ -156,6 +158,7 @@ fn scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) 
     };
     output::prepare_directory(files::directory(&file))?;
     Destination::check(&file, Kind::Template)?.write(text)?;
+
     let path = text::quoted(&path);
     console.print(&format!(
         "wrote {path}\n\n\
@@ -184,8 +187,9 @@ fn system(args: &NewSystemArgs, console: &Console) -> Result<Exit> {
             "choose another name, or another directory with --into",
         ));
     }
+
+    // The crate is written to a temporary directory and then renamed, so that it appears completely or not at all.
     output::prepare_directory(files::directory(&place))?;
-    // The directory appears atomically.
     let new = tempfile::Builder::new().prefix(".dst-").tempdir_in(files::directory(&place)).with_context(cannot)?;
     let crate_directory = new.path().join("crate");
     for (file, text) in system::files(name, &harness) {
@@ -196,6 +200,7 @@ fn system(args: &NewSystemArgs, console: &Console) -> Result<Exit> {
         fs::write(crate_directory.join("Cargo.lock"), lock).with_context(cannot)?;
     }
     fs::rename(&crate_directory, &place).with_context(cannot)?;
+
     let directory = text::quoted(&shown);
     let workflows = match harness {
         Harness::Directory(_) => "cannot use a local copy of Seedbed; README.md explains the alternatives",

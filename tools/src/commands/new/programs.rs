@@ -54,11 +54,14 @@ pub(super) fn preset(name: &str) -> Option<String> {
 
 /// Adapts a preset, which has the paths of Debian, to an installation elsewhere in `PATH`, such as one of conda.
 ///
-/// A preset that needs this begins with a line such as `# Debian: /usr/lib/postgresql/*/bin/postgres`. It has the path
-/// of the server's executable, and may go on with the names of compatible servers. The first of these in `PATH`
-/// replaces that path, and its directory replaces that of the other commands. Its installation replaces the directory
-/// before the `*`, which such a preset mounts, because only a shell can find the server. A comment that begins with
-/// `# For NAME: ` takes effect if the server has that name.
+/// A preset that needs this begins with a line such as `# Debian: /usr/lib/postgresql/*/bin/postgres`. That line has
+/// the path of the server's executable, optionally followed by the names of compatible servers. If one of these servers
+/// is found in `PATH`, and does not belong to the distribution, the text changes as follows:
+///
+/// - The path of the server that was found replaces Debian's, and its directory replaces that of the other commands.
+/// - The prefix `# For NAME: ` is removed from comments if the server has that name, so that these lines take effect.
+/// - The parent of the server's directory replaces the directory before the `*`. A preset mounts that directory,
+///   because only a shell can expand the `*` to find the server.
 fn relocate(preset: &str, search_path: &[PathBuf]) -> String {
     let Some((line, text)) = preset.strip_prefix("# Debian: ").and_then(|rest| rest.split_once('\n')) else {
         return preset.to_owned();
@@ -67,12 +70,14 @@ fn relocate(preset: &str, search_path: &[PathBuf]) -> String {
     let packaged = words.next().unwrap_or_default();
     let (directory, name) = packaged.rsplit_once('/').expect("the line begins with a path");
     let names = Vec::from_iter([name].into_iter().chain(words));
+
     let mut candidates = search_path.iter().flat_map(|directory| names.iter().map(|name| directory.join(name)));
     let found = candidates.find_map(|path| path.canonicalize().ok());
     let found = found.filter(|path| !path.starts_with("/usr") || path.starts_with("/usr/local"));
     let Some((server, bin)) = found.as_deref().and_then(|path| Some((path, path.parent()?))) else {
         return text.to_owned();
     };
+
     let text = text.replace(packaged, &server.to_string_lossy()).replace(directory, &bin.to_string_lossy());
     let text = text.replace(&format!("# For {}: ", server.file_name().unwrap_or_default().display()), "");
     match (directory.split_once("/*"), bin.parent()) {
@@ -81,7 +86,7 @@ fn relocate(preset: &str, search_path: &[PathBuf]) -> String {
     }
 }
 
-/// Lets the runs begin tomorrow, when a certificate that is made today is valid.
+/// Sets the date of the runs to tomorrow, so that a TLS certificate that is created today is already valid in them.
 fn with_date(scenario: &str) -> String {
     let tomorrow = humantime::format_rfc3339(SystemTime::now() + Duration::from_secs(24 * 3600)).to_string();
     let (day, _) = tomorrow.split_once('T').expect("RFC 3339 has a time");

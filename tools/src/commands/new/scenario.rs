@@ -64,13 +64,15 @@ pub(crate) fn swarm(entry: &Entry<'_>, name: &str) -> Result<String> {
     let (instance, needed) = instance(entry)?;
     let mut params = instance.params();
     for Setting { name, swarm, .. } in Settings::of(entry.system).parameters {
-        let mut keys = name.split('.');
-        let outermost = keys.next().and_then(|key| params.get_mut(key));
-        let value = outermost.and_then(|outermost| keys.try_fold(outermost, |table, key| table.get_mut(key)));
-        if let (Some(value), Some(draw)) = (value, swarm.filter(|_| !needed.contains_key(&name))) {
+        // A parameter without a default must be set in the file, so its value is not replaced.
+        if let Some(draw) = swarm
+            && !needed.contains_key(&name)
+            && let Some(value) = nested_value(&mut params, &name)
+        {
             *value = draw;
         }
     }
+
     let mut text = head(name, "Random settings, and a random mix of all faults that the system tolerates");
     text += "# The swarm draws each parameter that is shown with a draw, unless this file sets it.\n";
     text += &system(&entry.description, params, &needed);
@@ -82,6 +84,16 @@ pub(crate) fn swarm(entry: &Entry<'_>, name: &str) -> Result<String> {
              # this file replaces the generated workload of its phase, and a [[fault]] is added to the generated\n\
              # faults.\n\n";
     Ok(text + EXPECT)
+}
+
+/// The value at a dotted path, such as `raft.tick`.
+fn nested_value<'a>(table: &'a mut Table, path: &str) -> Option<&'a mut Value> {
+    let mut keys = path.split('.');
+    let mut value = table.get_mut(keys.next()?)?;
+    for key in keys {
+        value = value.get_mut(key)?;
+    }
+    Some(value)
 }
 
 /// Instantiates the system with its defaults. Also returns the values chosen for parameters without a default.
@@ -104,6 +116,7 @@ fn instance(entry: &Entry<'_>) -> Result<(Box<dyn Instance>, Table)> {
     }
 }
 
+/// The table `[system]`. Only the `needed` parameters are set, and the others are commented out.
 fn system(description: &Description, params: Table, needed: &Table) -> String {
     let mut text = format!("{}[system]\nname = {}\n", toml_comment(&description.doc), quoted(&description.name));
     let (tables, values): (Vec<_>, Vec<_>) =
@@ -125,7 +138,7 @@ fn is_draw(value: &Value) -> bool {
     ["limits", "one_of", "chance"].iter().any(|kind| value.get(kind).is_some())
 }
 
-/// A setting as a comment. A string may have several lines.
+/// Comments out each line of a setting.
 fn disabled(setting: &str) -> String {
     setting.lines().map(|line| format!("#{line}\n")).collect()
 }
@@ -218,7 +231,7 @@ fn main_role(instance: &dyn Instance) -> String {
     let count = |role: &String| nodes.iter().filter(|node| node.role == *role).count();
     let mut roles: Vec<&String> =
         nodes.iter().map(|node| &node.role).filter(|role| Some(*role) != clients.as_ref()).collect();
-    // The first role wins a tie.
+    // `max_by_key` returns the last of equal elements, but the first role should win a tie.
     roles.reverse();
     roles.into_iter().max_by_key(|role| count(role)).cloned().unwrap_or_else(|| "all".to_owned())
 }

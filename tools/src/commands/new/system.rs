@@ -60,16 +60,18 @@ impl Harness {
     /// The template of `Cargo.toml`, with its dependencies on this harness.
     fn manifest(&self, template: &str) -> String {
         let mut parts = template.split(SOURCE);
-        let start = parts.next().unwrap_or_default().to_owned();
-        parts.fold(start, |text, part| {
+        let mut text = parts.next().unwrap_or_default().to_owned();
+        for part in parts {
+            // `member` is the path of a crate within the source, such as `/sim`.
             let (member, rest) = part.split_once('"').expect("the path ends");
             let (key, value) = match self {
                 Harness::Directory(directory) => ("path", format!("{directory}{member}")),
                 Harness::Git(url) => ("git", url.clone()),
                 Harness::Registry => ("version", env!("CARGO_PKG_VERSION").to_owned()),
             };
-            format!("{text}{key} = {}{rest}", toml::Value::String(value))
-        })
+            text += &format!("{key} = {}{rest}", toml::Value::String(value));
+        }
+        text
     }
 }
 
@@ -82,7 +84,7 @@ pub(super) fn check_git_url(url: &str) -> Result<()> {
     Err(BadInput::error(format!("expected the URL of a git repository, found {url:?}"), help))
 }
 
-/// The files, by their place in the new directory.
+/// The templates, each with its path in the new directory.
 const FILES: [(&str, &str); 11] = [
     ("Cargo.toml", include_str!("../../../template/Cargo.toml.in")),
     (".cargo/config.toml", include_str!("../../../template/config.toml.in")),
@@ -115,7 +117,7 @@ fn clashes(name: &str) -> bool {
     name != type_name(NAME) && words.any(|word| word == name)
 }
 
-/// Words that Rust, cargo or the harness have already.
+/// The names that are reserved by Rust, by Cargo, or by the dependencies of the new crate.
 const TAKEN: [&str; 53] = [
     "abstract",
     "as",
@@ -172,7 +174,7 @@ const TAKEN: [&str; 53] = [
     "seedbed_tools",
 ];
 
-/// Places and texts of the files of a system of this name.
+/// The path and the text of each file of a new system with this name.
 pub(crate) fn files(name: &str, harness: &Harness) -> impl Iterator<Item = (String, String)> {
     let named = |text: &str| text.replace(NAME, name).replace(&type_name(NAME), &type_name(name));
     FILES.iter().map(move |(place, text)| {
@@ -181,7 +183,7 @@ pub(crate) fn files(name: &str, harness: &Harness) -> impl Iterator<Item = (Stri
     })
 }
 
-/// `first_lock` as a type is called: `FirstLock`.
+/// Converts the name of a system to that of its type: `first_lock` becomes `FirstLock`.
 fn type_name(name: &str) -> String {
     let words = name.split('_').filter_map(|word| Some((word.get(..1)?, &word[1..])));
     words.map(|(first, rest)| first.to_uppercase() + rest).collect()

@@ -68,7 +68,9 @@ pub(crate) struct Breakpoint {
     poll: Option<Record>,
     /// The number of events so far, by name.
     seen: BTreeMap<String, u64>,
+    /// Sends the title and the stack of a hit to the thread that prints them.
     to_printer: Sender<(String, Stack)>,
+    /// Receives a message when that thread has finished printing.
     printed: Receiver<()>,
     has_debugger: bool,
 }
@@ -116,6 +118,7 @@ impl Breakpoint {
         if self.to_printer.send((self.title(record, &stack), stack)).is_ok() {
             let _ = self.printed.recv();
         }
+
         if !is_program {
             let _ = signal_hook::low_level::raise(SIGTRAP);
         } else if self.has_debugger {
@@ -123,6 +126,7 @@ impl Breakpoint {
         }
     }
 
+    /// Updates the current poll and the counts of events, and returns whether the breakpoint is at this record.
     fn matches(&mut self, record: &Record) -> bool {
         match record.kind {
             Kind::Poll => self.poll = Some(record.clone()),
@@ -132,7 +136,11 @@ impl Breakpoint {
         if let Some(event) = record.event() {
             *self.seen.entry(event.name.clone()).or_default() += 1;
         }
-        self.poll.take_if(|poll| poll.at_ns != record.at_ns);
+        // A poll has ended once the virtual time has moved on.
+        if self.poll.as_ref().is_some_and(|poll| poll.at_ns != record.at_ns) {
+            self.poll = None;
+        }
+
         match &self.at {
             BreakAt::Event { name, nth } => self.seen.get(name) == Some(nth),
             BreakAt::Time { at_ns } => {

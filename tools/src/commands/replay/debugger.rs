@@ -1,4 +1,4 @@
-//! What gdb needs to stop in a program. It does not see the files that the simulator loads.
+//! Helps gdb to stop in a simulated program. The simulator loads programs itself, so gdb must be told their symbols.
 
 use std::path::{Path, PathBuf};
 use std::{env, fs};
@@ -13,7 +13,7 @@ const SYMBOLS: &str = "dst-symbols.gdb";
 /// program's, so gdb must not find it.
 const SETUP: [&str; 2] = ["handle SIGSYS SIGSEGV nostop noprint pass", "set libthread-db-search-path none"];
 
-/// Whether a debugger is attached to this process. Only Linux tells.
+/// Whether a debugger is attached to this process. This is always false on hosts without Linux's `/proc`.
 pub(super) fn is_attached() -> bool {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     status.lines().find_map(|line| line.strip_prefix("TracerPid:")).is_some_and(|tracer| tracer.trim() != "0")

@@ -178,6 +178,7 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
     }
     registry.check_planted(&args.planted.names)?;
     let loaded = scenarios::load_one(&args.scenario, registry).map_err(BadScenarios::from)?;
+    // A shrunk scenario or a corpus entry supplies the seed and the planted bugs that the arguments leave out.
     let (named, names) = loaded.named_run(args.seed, &args.planted.names);
     let args = &ReplayArgs { seed: named, planted: Planted { names }, ..args.clone() };
     let seed = seed(args, &loaded)?;
@@ -186,6 +187,7 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
         let title = format!("--keep needs a scenario and a seed, but `{}` is a frozen run", args.scenario.display());
         return Err(BadInput::error(title, "copy the file instead; a sweep runs a frozen run exactly once"));
     }
+
     let file = args.freeze.as_deref().or(args.keep.as_deref());
     let file = file.map(|file| Destination::check_or_force(file, output::Kind::Record, args.force)).transpose()?;
     let plan = loaded.plan(seed).map_err(BadScenarios::from)?;
@@ -206,12 +208,14 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
     // For a reseeded task, the seed of a run selects the new draws.
     let task_seed = reseed.map_or(seed, |reseed| reseed.number);
     let header = run::header(&loaded, seed, planted) + "\n";
+
     // A debugger must see a hang or an abort in its own process.
     if args.break_at.is_none()
         && let Some(report) = preflight::death(task.clone(), task_seed, workers, args.limits.get())?
     {
         return report_death(args, &report, &header, &plan.draws, planted, console);
     }
+
     if !args.json {
         console.print(&header)?;
     }
@@ -246,9 +250,10 @@ fn save(args: &ReplayArgs, file: &Destination, report: &Report, task: &Task<'_>,
         console.print(&next_step)?;
     }
     if args.keep.is_some() && report.outcome != Outcome::Pass {
-        let remedy = match task.planted.is_empty() {
-            true => "fix the cause, or declare the failure with `fails` in [expect]",
-            false => "the entry keeps its planted bugs, so remove `planted` from its [replay] table",
+        let remedy = if task.planted.is_empty() {
+            "fix the cause, or declare the failure with `fails` in [expect]"
+        } else {
+            "the entry keeps its planted bugs, so remove `planted` from its [replay] table"
         };
         let warning = "warning:".yellow().bold().to_string();
         console.say(&format!("{warning} the kept run does not pass, so a sweep of {path} will not either; {remedy}\n"));
@@ -274,13 +279,15 @@ fn report_end(
         console.print(&run::world(report))?;
         print_draws(&report.draws, console)?;
     }
-    // A variant of a run, or one in a debugger, is not varied further.
+
+    // A run is not rerun under other file systems if it is already a variant, or has a breakpoint.
     let is_plain = args.reseed_at.is_none() && args.file_system.is_none() && args.break_at.is_none();
     let batch = Batch::new(workers, args.limits.get(), Arc::new(OnlyProgress(Arc::new(console.clone()))));
     let file_systems = if is_plain { file_systems::of(report, task, &batch)? } else { None };
     if !args.json {
         console.print(&report::file_systems::paragraph(file_systems.as_ref()))?;
     }
+
     if let Some(file) = file {
         save(args, file, report, task, console)?;
     }
@@ -335,7 +342,7 @@ fn print_draws(draws: &[(String, String)], console: &Console) -> Result<()> {
     if draws.is_empty() { Ok(()) } else { console.print(&format!("\n{}", run::draws(draws))) }
 }
 
-/// An ordinary scenario needs a seed, a frozen run must have none.
+/// The seed of the run. An ordinary scenario needs one as an argument, whereas a frozen run has its own and takes none.
 fn seed(args: &ReplayArgs, loaded: &Loaded<'_>) -> Result<u64> {
     let path = text::quoted(loaded.scenario.path());
     match (args.seed, &loaded.frozen) {

@@ -1,4 +1,4 @@
-//! Events, one line each, while they happen.
+//! Prints the trace of `dst replay` while the run is in progress, one line for each event.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -31,8 +31,10 @@ impl Tracer {
     /// If the breakpoint cannot be set.
     pub(crate) fn new(args: &ReplayArgs, nodes: &[String], console: &Console) -> Result<Arc<Tracer>> {
         let width = nodes.iter().map(|name| name.chars().count()).max().unwrap_or(0);
-        let breakpoint =
-            args.break_at.clone().map(|at| Breakpoint::new(at, console.clone())).transpose()?.map(Mutex::new);
+        let breakpoint = match &args.break_at {
+            Some(at) => Some(Mutex::new(Breakpoint::new(at.clone(), console.clone())?)),
+            None => None,
+        };
         Ok(Arc::new(Tracer {
             args: args.clone(),
             console: console.clone(),
@@ -45,9 +47,12 @@ impl Tracer {
     /// The recorder for the run, unless no record is needed.
     pub(crate) fn recorder(self: &Arc<Tracer>) -> Option<Recorder> {
         let is_needed = |kind: &Kind| self.breakpoint.is_some() || self.prints(*kind);
+        if !Kind::ALL.iter().any(is_needed) {
+            return None;
+        }
         let tracer = self.clone();
         let recorder = Recorder::new(Box::new(move |record| tracer.receive(&record)));
-        Kind::ALL.iter().any(is_needed).then(|| recorder.only(Kind::ALL.into_iter().filter(is_needed)))
+        Some(recorder.only(Kind::ALL.into_iter().filter(is_needed)))
     }
 
     fn prints(&self, kind: Kind) -> bool {
@@ -85,7 +90,9 @@ impl Tracer {
     ///
     /// If a line could not be printed, or the run did not reach the breakpoint.
     pub(crate) fn finish(&self) -> Result<()> {
-        lock(&self.error).take().map_or(Ok(()), Err)?;
+        if let Some(error) = lock(&self.error).take() {
+            return Err(error);
+        }
         self.breakpoint.as_ref().map_or(Ok(()), |breakpoint| lock(breakpoint).check_hit())
     }
 }

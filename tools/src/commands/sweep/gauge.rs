@@ -13,7 +13,7 @@ const FIRST_INTERVAL: Duration = Duration::from_secs(5);
 /// The longest time between two lines of a log.
 const MAX_INTERVAL: Duration = Duration::from_secs(60);
 
-/// A bar, or lines in a log. Takes the bar from the screen when dropped.
+/// A bar, or lines in a log. Dropping it removes the bar from the screen.
 pub(super) struct TerminalGauge<'a> {
     console: &'a Console,
     bar: Option<ProgressBar>,

@@ -71,7 +71,7 @@ The summary has the code coverage if the shards were run with --coverage. Here t
 --trends reads the record that each sweep leaves in RESULTS/records, as well as any sweeps that were not merged. It \
 exits with 0 even if there are bugs.";
 
-/// Merges.
+/// Merges the shards of one sweep, or with `--trends` reports on all sweeps.
 ///
 /// # Errors
 ///

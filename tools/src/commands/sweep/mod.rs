@@ -122,7 +122,8 @@ impl SweepArgs {
                 let title = format!("expected at most {SEEDS_OF_LABEL} seeds with --label, found {seeds:?}");
                 return Err(BadInput::error(title, "with --label, --seeds counts from the first seed of the label"));
             }
-            *seeds = first_seed_of(label) + seeds.start..first_seed_of(label) + seeds.end;
+            let first = first_seed_of(label);
+            *seeds = (first + seeds.start)..(first + seeds.end);
         }
         Ok(Request {
             budget: self.lasts.or(seeds.is_none().then_some(DEFAULT_TIME)),
@@ -148,7 +149,7 @@ impl SweepArgs {
     }
 }
 
-/// Sweeps.
+/// Runs the sweep, or with `--print` prints its job file.
 ///
 /// # Errors
 ///

@@ -62,19 +62,29 @@ invalid input, so the exit code is 0 in these cases. `cargo dst merge` reports t
 #[derive(Clone, Debug)]
 struct Shards(Vec<RangeInclusive<u64>>);
 
+/// Parses a list such as `1-3,7`.
 fn shards(text: &str) -> Result<Shards, &'static str> {
     let range = |part: &str| {
         let (first, last) = part.split_once('-').unwrap_or((part, part));
-        Some(first.parse().ok()?..=last.parse().ok().filter(|last| *last <= MAX_SHARDS)?)
+        let first = first.parse().ok()?;
+        let last = last.parse().ok().filter(|last| *last <= MAX_SHARDS)?;
+        Some(first..=last)
     };
-    text.split(',').map(range).collect::<Option<_>>().map(Shards).ok_or("expected a number, or a list such as 1-3,7")
+    let ranges: Option<Vec<_>> = text.split(',').map(range).collect();
+    ranges.map(Shards).ok_or("expected a number, or a list such as 1-3,7")
 }
 
 impl ResumeArgs {
     /// The shard to run.
     fn shard(&self) -> Result<u64> {
         let mut shards = self.shards.0.iter().cloned().flatten();
-        let index = shards.nth(self.index.unwrap_or(0)).filter(|_| self.index.is_some() || shards.next().is_none());
+        let index = match self.index {
+            Some(position) => shards.nth(position),
+            None => match (shards.next(), shards.next()) {
+                (Some(only), None) => Some(only),
+                _ => None,
+            },
+        };
         let help = "specify one shard, or select one from a list with --index, which counts from 0";
         index.ok_or_else(|| BadInput::error("the arguments do not select exactly one shard", help))
     }
@@ -91,13 +101,21 @@ pub(crate) fn run(args: &ResumeArgs, registry: &Registry<'_>, console: &Console,
     if args.index.is_none() {
         return exit;
     }
-    let is_refused = exit.unwrap_or_else(|error| error::print(&error, console)) == Exit::BadInput;
+
+    // As a task of a cluster, the exit code only says whether to retry. That is useless after bad input, and after the
+    // shard has ended with any verdict.
+    let exit = match exit {
+        Ok(exit) => exit,
+        Err(error) => error::print(&error, console),
+    };
+    let is_refused = exit == Exit::BadInput;
     let state = SweepDirectory::open(&args.directory).and_then(|directory| directory.peek(index));
     Ok(if is_refused || matches!(state, Ok(State::Ended(_))) { Exit::Passed } else { Exit::HarnessFailed })
 }
 
 fn resume(args: &ResumeArgs, index: u64, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
-    // First of all: as the process 1 of a container, this one would never see a signal that came before.
+    // The signal handlers are installed first. As process 1 of a container, this process would lose a signal for which
+    // it has no handler yet; see pid_namespaces(7).
     let batch = args.parallel.batch(workers, console).interruptible()?;
     args.reports.of(registry, console, None, |files| {
         let output = Output { console, json: args.reports.json, files, bundles: None };

@@ -172,6 +172,7 @@ impl FromArgMatches for CargoFlags {
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        CargoFlags::from_arg_matches(matches).map(|flags| *self = flags)
+        *self = CargoFlags::from_arg_matches(matches)?;
+        Ok(())
     }
 }

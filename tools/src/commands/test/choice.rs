@@ -1,4 +1,4 @@
-//! Which framework a command line is for.
+//! Decides whether `dst test` is to run Cargo's tests, Go's tests or a command.
 
 use std::fs;
 use std::path::Path;
@@ -18,8 +18,9 @@ pub(super) enum Kind {
 /// What the choice depends on.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Given<'a> {
-    /// A flag of `cargo test`, and one of `go test`.
+    /// One of the flags of `cargo test`, if any was given.
     pub cargo_flag: Option<&'a str>,
+    /// One of the flags of `go test`, if any was given.
     pub go_flag: Option<&'a str>,
     /// The first argument that is not an option.
     pub selector: Option<&'a str>,
@@ -38,8 +39,8 @@ pub(super) struct Given<'a> {
 pub(super) fn choose(given: Given<'_>, directory: &Path) -> Result<Kind> {
     let Given { cargo_flag, go_flag, selector, trailing } = given;
     let go_argument = go_flag.or(selector.filter(|it| it.starts_with('.') || it.contains('/')));
-    let mut projects = directory.ancestors().map(|it| (it.join("Cargo.toml").is_file(), has_go(it, it == directory)));
-    let (has_cargo, has_go) = projects.find(|(cargo, go)| *cargo || *go).unwrap_or_default();
+    let (has_cargo, has_go) = nearest_project(directory);
+
     let is_of_libtest = |word: &str| (has_cargo || cargo_flag.is_some()) && !word.contains('/');
     if let Some(command) = trailing.filter(|word| !is_of_libtest(word)) {
         return match cargo_flag.or(go_flag).or(selector) {
@@ -50,29 +51,46 @@ pub(super) fn choose(given: Given<'_>, directory: &Path) -> Result<Kind> {
             )),
         };
     }
-    match (cargo_flag.or(trailing), go_argument, has_cargo, has_go) {
-        (Some(cargo), Some(go), ..) => Err(BadInput::error(
+
+    // Any remaining words after `--` are for libtest.
+    match (cargo_flag.or(trailing), go_argument) {
+        (Some(cargo), Some(go)) => Err(BadInput::error(
             format!("`{cargo}` is an argument of `cargo test`, but `{go}` is an argument of `go test`"),
             "test one language at a time",
         )),
-        (Some(_), ..) | (_, None, true, false) => Ok(Kind::Cargo),
-        (_, Some(_), ..) | (.., false, true) => Ok(Kind::Go),
-        (.., true, true) => Err(BadInput::error(
+        (Some(_), None) => Ok(Kind::Cargo),
+        (None, Some(_)) => Ok(Kind::Go),
+        (None, None) if has_cargo && has_go => Err(BadInput::error(
             "expected a Cargo workspace or a Go module, found both",
             "write `cargo dst test --tests` for Rust, or `cargo dst test ./...` for Go",
         )),
-        (.., false, false) => Err(BadInput::error(
+        (None, None) if has_cargo => Ok(Kind::Cargo),
+        (None, None) if has_go => Ok(Kind::Go),
+        (None, None) => Err(BadInput::error(
             format!("expected a Cargo.toml or a go.mod in `{}` or above it, found neither", directory.display()),
             "change to the directory of a project, or specify a command: `cargo dst test -- ./run-tests`",
         )),
     }
 }
 
+/// Finds the nearest of `directory` and its ancestors that has a project. Returns whether it has a Cargo manifest, and
+/// whether it has Go code.
+fn nearest_project(directory: &Path) -> (bool, bool) {
+    for ancestor in directory.ancestors() {
+        let is_cargo = ancestor.join("Cargo.toml").is_file();
+        let is_go = has_go(ancestor, ancestor == directory);
+        if is_cargo || is_go {
+            return (is_cargo, is_go);
+        }
+    }
+    (false, false)
+}
+
 /// Whether a directory has a Go module. Code from before modules is recognized only in the working directory.
 fn has_go(directory: &Path, is_current: bool) -> bool {
     let mut files = fs::read_dir(directory).into_iter().flatten().flatten();
-    ["go.mod", "go.work"].iter().any(|name| directory.join(name).is_file())
-        || is_current && files.any(|file| file.file_name().to_string_lossy().ends_with("_test.go"))
+    let has_module = ["go.mod", "go.work"].iter().any(|name| directory.join(name).is_file());
+    has_module || (is_current && files.any(|file| file.file_name().to_string_lossy().ends_with("_test.go")))
 }
 
 #[cfg(test)]

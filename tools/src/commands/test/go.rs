@@ -126,7 +126,8 @@ impl GoFlags {
     }
 }
 
-/// Gives a second dash to the long flags of `dst test` that have only one, as in Go. `is_flag` knows their names.
+/// Rewrites flags in Go's spelling for clap: `-run` becomes `--run`, and `-count` becomes `--seeds`. `is_flag` returns
+/// whether `dst test` has a long flag of a given name.
 ///
 /// # Errors
 ///
@@ -138,10 +139,13 @@ pub(super) fn respell(args: &mut [OsString], is_flag: impl Fn(&str) -> bool) -> 
         if let Some((_, help)) = REFUSED.iter().find(|(names, _)| names.iter().any(|it| name.starts_with(it))) {
             return Err(BadInput::error(format!("`dst test` does not support the flag `-{name}` of `go test`"), *help));
         }
+
         let name = RENAMED.iter().find(|(go, _)| *go == name).map_or(name, |(_, own)| own);
+        // All words after `-args` belong to the test executable.
         let is_last = name.trim_start_matches('-') == "args";
         // Cargo's short flags may be joined, and followed by a value: `-rpNAME`.
-        let is_short = name.len() < 2 || name.trim_start_matches('r').starts_with(['p', 'F']) && !is_flag(name);
+        let is_cargo_shorts = name.trim_start_matches('r').starts_with(['p', 'F']) && !is_flag(name);
+        let is_short = name.len() < 2 || is_cargo_shorts;
         if !name.starts_with('-') && !is_short {
             *arg = format!("--{name}{value}").into();
         }

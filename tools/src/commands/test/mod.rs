@@ -161,8 +161,16 @@ pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, w
     let plan = &args.plan(&directory)?;
     let junit = args.junit.as_deref().map(|file| Destination::check(file, output::Kind::Junit)).transpose()?;
     let batch = &args.runs.batch(workers, console);
-    let (seeds, wants_output) = (args.seeds.clone(), plan.shows_output);
-    let trial = &Trial { registry, batch, seeds, wants_output, is_strict: args.strict, cases: 1 };
+    let trial = &Trial {
+        registry,
+        batch,
+        seeds: args.seeds.clone(),
+        wants_output: plan.shows_output,
+        is_strict: args.strict,
+        cases: 1,
+    };
+
+    // The JUnit report is written even after an error, with the results up to that point.
     let mut all = Vec::new();
     let exit = args.settings(directory, plan.time_limit).and_then(|settings| {
         builtin::provide_variables(settings.secret_env.clone());

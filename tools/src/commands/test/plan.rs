@@ -1,6 +1,5 @@
 //! What `dst test` does once its flags are understood. From here on it is the same for all frameworks.
 
-use std::slice;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -51,14 +50,18 @@ pub(super) struct Execution<'a> {
 }
 
 impl Execution<'_> {
-    /// Runs the tests, and adds the results of each suite to `all`, which so has them even after an error.
+    /// Runs the tests. The results of each finished suite are added to `all`, so the caller has them even after an
+    /// error.
     pub(super) fn run(&self, all: &mut Vec<Results>) -> Result<Exit> {
         let Execution { plan, console, .. } = self;
         let suites = plan.framework.suites(self.settings)?;
         if plan.only_lists {
-            suites.iter().try_for_each(|suite| console.print_verbatim(&plan.style.list(suite)))?;
+            for suite in &suites {
+                console.print_verbatim(&plan.style.list(suite))?;
+            }
             return Ok(Exit::Passed);
         }
+
         for suite in &suites {
             let results = self.run_suite(suite)?;
             let has_failed = Counts::of(&results.tests).failed > 0;
@@ -67,18 +70,21 @@ impl Execution<'_> {
                 break;
             }
         }
-        if let left @ 1.. = suites.len() - all.len() {
+
+        let left = suites.len() - all.len();
+        if left > 0 {
             let help =
                 if plan.stop == Stop::AfterSuite { "; use --no-fail-fast to continue after a failure" } else { "" };
             console.say(&format!("note: {} did not run{help}\n", count(left as u64, "target")));
         }
-        if all.iter().flat_map(|results| &results.tests).any(|test| !test.warnings.is_empty()) && !self.trial.is_strict
-        {
+        let has_warnings = all.iter().flat_map(|results| &results.tests).any(|test| !test.warnings.is_empty());
+        if has_warnings && !self.trial.is_strict {
             console.say("note: warnings do not affect the exit code; --strict makes them failures\n");
         }
         if plan.omits_doctests && suites.iter().any(|suite| suite.name.contains("/lib/")) {
             console.say("note: doctests were not run; `cargo test --doc` runs them\n");
         }
+
         match Counts::of(all.iter().flat_map(|results| &results.tests)) {
             Counts { passed: 0, failed: 0, unknown: 0, ignored, skipped } => {
                 let title = format!("expected a test to run, found none: {ignored} ignored, {skipped} skipped");
@@ -90,23 +96,34 @@ impl Execution<'_> {
         }
     }
 
+    /// Runs the tests of one executable, and prints the result of each as soon as it is known.
     fn run_suite(&self, suite: &Suite) -> Result<Results> {
         let Execution { plan, settings, trial, console, is_together } = *self;
         console.print_verbatim(&plan.style.header(suite))?;
-        let (framework, cases) = (&*plan.framework, if is_together { 1 } else { suite.tests.len() });
-        let trial = trial.shared_by(cases);
-        let run = |tests: &[String]| trial.run(Case::new(framework, settings, suite, tests));
-        let try_alone = |ListedTest { name, left_out }: &ListedTest| match left_out {
-            None => run(slice::from_ref(name)),
-            Some(LeftOut::Ignored) => Ok(Tried::new(name, TestStatus::Ignored)),
-            Some(LeftOut::NoHarness) => Ok(Tried::new(name, TestStatus::NoHarness)),
-        };
-        let (joined, alone): (Vec<_>, Vec<_>) = suite.tests.iter().partition(|it| is_together && it.left_out.is_none());
-        let joined: Vec<String> = joined.into_iter().map(|test| test.name.clone()).collect();
-        let joined = [joined].into_iter().filter(|tests| !tests.is_empty());
+        let trial = trial.shared_by(if is_together { 1 } else { suite.tests.len() });
+
+        // Each case is a list of tests, with the reason if it is left out. With `--together`, all tests that are run
+        // form one case, which comes last.
+        let mut cases: Vec<(Vec<String>, Option<LeftOut>)> = Vec::new();
+        let mut together = Vec::new();
+        for ListedTest { name, left_out } in &suite.tests {
+            if is_together && left_out.is_none() {
+                together.push(name.clone());
+            } else {
+                cases.push((vec![name.clone()], *left_out));
+            }
+        }
+        if !together.is_empty() {
+            cases.push((together, None));
+        }
+
         let mut results = Results { target: suite.name.clone(), tests: Vec::new(), filtered_out: suite.filtered_out };
-        for tried in alone.into_iter().map(try_alone).chain(joined.map(|tests| run(&tests))) {
-            let tried = tried?;
+        for (tests, left_out) in &cases {
+            let tried = match left_out {
+                None => trial.run(Case::new(&*plan.framework, settings, suite, tests))?,
+                Some(LeftOut::Ignored) => Tried::new(&tests[0], TestStatus::Ignored),
+                Some(LeftOut::NoHarness) => Tried::new(&tests[0], TestStatus::NoHarness),
+            };
             console.print_verbatim(&plan.style.line(&tried))?;
             let stops = plan.stop == Stop::AfterTest && matches!(tried.status, TestStatus::Failed(_));
             results.tests.push(tried);
@@ -114,6 +131,7 @@ impl Execution<'_> {
                 break;
             }
         }
-        console.print_verbatim(&plan.style.summary(&results)).map(|()| results)
+        console.print_verbatim(&plan.style.summary(&results))?;
+        Ok(results)
     }
 }
