@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn each_mistake_has_its_error() {
+    fn each_invalid_use_has_its_error() {
         for (input, expected) in [
             ("Lock, \"scenarios\"", "expected a directory and systems"),
             ("\"scenarios\", seeds = 3", "expected a directory and systems"),

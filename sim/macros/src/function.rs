@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_mistake_has_its_error() {
+    fn each_invalid_use_has_its_error() {
         for (options, item, expected) in [
             ("seed = 3", "fn f() {}", "unknown option `seed`; expected `NAME = VALUE` with one of these names: seeds,"),
             ("3", "fn f() {}", "expected `NAME = VALUE`"),

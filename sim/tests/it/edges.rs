@@ -90,12 +90,12 @@ fn a_panic_of_the_program_leaves_no_world_behind_and_says_where() {
             std::future::pending::<()>().await;
         });
         sim.run_for(ms(1));
-        panic!("the program's own mistake");
+        panic!("the program's own bug");
     })
     .map(|run: seedbed::Simulated<()>| run.value)
     .unwrap_err()
     .to_string();
-    assert!(error.contains("the program's own mistake") && error.contains("edges.rs:"), "{error}");
+    assert!(error.contains("the program's own bug") && error.contains("edges.rs:"), "{error}");
 }
 
 #[test]

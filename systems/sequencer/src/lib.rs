@@ -1,7 +1,7 @@
 //! A sequencer: it hands out consecutive numbers. It is the conformance test of [`rsm`], as `journal` is that of
 //! `storage`.
 //!
-//! Every other system uses a part of that library, and often hides a mistake of the library by a retry of its own. The
+//! Every other system uses a part of that library, and often hides a bug of the library by a retry of its own. The
 //! sequencer uses all of the library, and checks each call against its documentation.
 //!
 //! | promise | check | scenario |

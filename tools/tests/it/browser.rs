@@ -24,7 +24,7 @@ pub(crate) struct Browser {
     from: Receiver<Value>,
     session: Option<String>,
     asked: u64,
-    /// What the page complained about.
+    /// The errors that the page has logged.
     pub errors: Vec<String>,
     _profile: tempfile::TempDir,
 }

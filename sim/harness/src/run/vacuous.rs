@@ -42,14 +42,14 @@ impl Ended<'_> {
         }
         Some(match tried.clone().next() {
             None => Tried::Nothing,
-            Some(_) => Tried::InVain(history.summarize(tried.map(|(index, _)| index))),
+            Some(_) => Tried::Unsuccessful(history.summarize(tried.map(|(index, _)| index))),
         })
     }
 
     fn lacks_success(&self) -> Option<(Requirement, String)> {
         let tried = match self.without_success(|_| true)? {
             Tried::Nothing => "the clients invoked none".to_owned(),
-            Tried::InVain(tried) => format!("the clients tried {tried}"),
+            Tried::Unsuccessful(tried) => format!("the clients tried {tried}"),
         };
         Some(match self.finished.history.ok_count() {
             0 => (Requirement::Operation, format!("no operation succeeded: {tried}")),
@@ -61,7 +61,7 @@ impl Ended<'_> {
         let healed = self.finished.healed_ns?;
         let has_final = self.prepared.run.plan.workloads.iter().any(|workload| workload.phase == Phase::Final);
         let why = match self.without_success(|entry| entry.invoked >= healed)? {
-            Tried::InVain(tried) => format!("the workloads ended after trying {tried}"),
+            Tried::Unsuccessful(tried) => format!("the workloads ended after trying {tried}"),
             Tried::Nothing if has_final => "the final workloads invoked none".to_owned(),
             Tried::Nothing => "no client was still running; add a workload with `phase = \"final\"`".to_owned(),
         };
@@ -72,13 +72,13 @@ impl Ended<'_> {
     fn lacks_write_after_heal(&self) -> Option<(Requirement, String)> {
         let healed = self.finished.healed_ns?;
         let is_late_write = |entry: &Entry| entry.class() == OpClass::Write && entry.invoked >= healed;
-        let Tried::InVain(tried) = self.without_success(is_late_write)? else { return None };
+        let Tried::Unsuccessful(tried) = self.without_success(is_late_write)? else { return None };
         Some((Requirement::WriteAfterHeal, format!("no write succeeded after the heal: the clients tried {tried}")))
     }
 
     /// A workload may well only read or only write, so a class is required only if it was tried.
     fn lacks(&self, class: OpClass) -> Option<(Requirement, String)> {
-        let Tried::InVain(tried) = self.without_success(|entry| entry.class() == class)? else { return None };
+        let Tried::Unsuccessful(tried) = self.without_success(|entry| entry.class() == class)? else { return None };
         let (requirement, noun) =
             if class == OpClass::Write { (Requirement::Write, "write") } else { (Requirement::Read, "read") };
         Some((requirement, format!("no {noun} succeeded: the clients tried {tried}")))
@@ -89,5 +89,5 @@ impl Ended<'_> {
 enum Tried {
     Nothing,
     /// Their kinds and outcomes.
-    InVain(String),
+    Unsuccessful(String),
 }

@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_declaration_without_mistakes() {
+    fn a_valid_declaration() {
         assert!(!sites());
         let all = ["linearizable", "linearizable:x", "always:planted-tests.holds", "always", "panic", "liveness:final"];
         let errors = declared("planted-tests.bug", |bug| bug.breaks(all).found_by("one", 1).found_by("two", 2));
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_found_is_a_mistake() {
+    fn a_bug_that_cannot_be_found_is_an_error() {
         for (says, errors) in [
             (
                 "the code has no planted!(\"planted-tests.bog\")",

@@ -37,7 +37,7 @@ fn a_correct_server_passes_on_all_states_and_the_report_is_of_the_first_executio
 }
 
 #[test]
-fn each_mistake_is_found_without_a_fault() {
+fn each_bug_is_found_without_a_fault() {
     for forgets in ["file", "directory", "waiting", "recovery"] {
         let report = run(forgets, STATES);
         let failure = report.failure.as_ref().expect(forgets);

@@ -346,10 +346,10 @@ fn a_frozen_run_needs_no_generator() {
 }
 
 #[test]
-fn mistakes_are_reported_once_at_their_keys() {
+fn errors_are_reported_once_at_their_keys() {
     let findings = |swarm: &str| examine(&Draft::new(Source::new("idle.toml", &text("", swarm))), Some(&Idle)).findings;
     assert_eq!(findings("").diagnostics(), [], "generated rules get no warnings");
-    let mistakes = [
+    let invalid = [
         "power_loss = true",
         "kills = 1",
         "wipes = 'random(server)'",
@@ -359,5 +359,5 @@ fn mistakes_are_reported_once_at_their_keys() {
         "workloads = ['raed']",
         "actions = ['grwo']",
     ];
-    insta::assert_snapshot!(mistakes.map(|swarm| findings(swarm).to_string()).join("\n"));
+    insta::assert_snapshot!(invalid.map(|swarm| findings(swarm).to_string()).join("\n"));
 }

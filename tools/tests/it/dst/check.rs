@@ -14,7 +14,7 @@ fn what_is_right_is_one_line() {
 
 #[test]
 fn all_errors_and_warnings_of_all_files_are_shown() {
-    let files = "tests/others/broken.toml tests/others/in-vain.toml tests/others/unknown-system.toml tests/scenarios";
+    let files = "tests/others/broken.toml tests/others/no-effect.toml tests/others/unknown-system.toml tests/scenarios";
     let ended = dst(&format!("check {files}")).expect(Exit::BadInput);
     assert_eq!(ended.err, "");
     insta::assert_snapshot!(ended.out);
@@ -60,7 +60,7 @@ fn a_plan_is_about_one_scenario() {
 
 #[test]
 fn warnings_fail_only_when_they_are_denied() {
-    let file = "tests/others/in-vain.toml";
+    let file = "tests/others/no-effect.toml";
     let ended = dst(&format!("check {file}")).expect(Exit::Passed);
     assert!(ended.out.ends_with("1 scenario: 2 warnings in 1\n"), "{}", ended.out);
     let ended = dst(&format!("check {file} --deny-warnings")).expect(Exit::BadInput);
@@ -73,7 +73,7 @@ fn warnings_fail_only_when_they_are_denied() {
 
 #[test]
 fn as_json_each_is_an_object_and_the_last_sums_up() {
-    let ended = dst("check tests/others/broken.toml tests/others/in-vain.toml --json").expect(Exit::BadInput);
+    let ended = dst("check tests/others/broken.toml tests/others/no-effect.toml --json").expect(Exit::BadInput);
     let lines = ended.json();
     assert_eq!(lines.len(), 5 + 2 + 1);
     let first = &lines[0];

@@ -96,7 +96,7 @@ fn a_failing_history_gets_a_page() {
 }
 
 #[test]
-fn mistakes_are_shown_with_their_line() {
+fn errors_are_shown_with_their_line() {
     let missing = judged("{:process 1, :type :invoke} {:process 0, :type :ok}", "--model list-append", Exit::BadInput);
     assert!(missing.contains("history.edn:1:29: a completion without an invocation"), "{missing}");
     let open = judged("{:process 0\n", "--model list-append", Exit::BadInput);

@@ -164,7 +164,7 @@ fn the_logic_of_the_page_holds_without_a_browser() {
         ["run.js", "timeline.js"].map(|file| fs::read_to_string(format!("src/report/explain/page/{file}")).unwrap());
     let test = r##"
         const kinds = ["send", "recv", "event", "drop"];
-        // a sends to b, which reports what it got; then a sends to b in vain, 1 ms later.
+        // a sends to b, which reports what it got; 1 ms later, a sends to b a message that does not arrive.
         const run = unpack({
             nodes: ["a", "b"], kinds, end: 1002000, failure: null, ops: [], spans: [],
             at: [0, 500, 10, 1000000, 500], node: [0, 1, 1, 0, 0], kind: [0, 1, 2, 0, 3], text: [-1, -1, 2, -1, 3], message: [1, 1, 0, 2, 2],

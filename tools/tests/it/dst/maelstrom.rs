@@ -248,10 +248,10 @@ fn the_flags_make_a_scenario_without_warnings() {
 }
 
 #[test]
-fn each_mistake_is_one_error() {
+fn each_invalid_input_is_one_error() {
     let test = Test::new();
     fs::write(test.0.path().join("s.toml.sh"), "#!/no/sh\n").unwrap();
-    let mistakes = [
+    let invalid = [
         "--bin FILE.sh",
         "-w kafk",
         "--topology line",
@@ -262,7 +262,7 @@ fn each_mistake_is_one_error() {
         "--mount /no/such/directory",
         "-w txn-list-append --consistency-models repeatable-read,snapshot-isolation",
     ];
-    let errors = mistakes.map(|flags| test.maelstrom(flags).expect(Exit::BadInput).err);
+    let errors = invalid.map(|flags| test.maelstrom(flags).expect(Exit::BadInput).err);
     let titles = errors
         .iter()
         .flat_map(|error| error.lines())

@@ -340,10 +340,10 @@ fn a_client_begins_when_the_server_is_ready_and_ends_with_its_phase() {
 }
 
 #[test]
-fn each_mistake_is_one_error() {
+fn each_invalid_input_is_one_error() {
     let server = |keys: &str| format!("[system.roles.server]\n{keys}\n{REDIS}");
     let cat = |keys: &str| server(&format!("command = \"cat\"\n{keys}"));
-    let mistakes = [
+    let invalid = [
         server("command = \"no-such-command\""),
         cat("mounts = [\"/usr\", \"no-such-directory:/app\"]"),
         server("comand = \"cat\""),
@@ -364,7 +364,7 @@ fn each_mistake_is_one_error() {
         printing("history.model = 'regster'", &[]),
         printing("history.level = 'serializable'", &[]),
     ];
-    let errors = mistakes.map(|scenario| on(&scenario, "check FILE").expect(Exit::BadInput).out);
+    let errors = invalid.map(|scenario| on(&scenario, "check FILE").expect(Exit::BadInput).out);
     errors.iter().for_each(|error| assert_has(error, &["1 error in 1"]));
     insta::assert_snapshot!(errors.concat().replace("1 scenario: 1 error in 1\n", ""));
 }

@@ -188,7 +188,7 @@ fn a_client_that_only_connects_has_no_keys_for_requests_or_programs() {
 }
 
 #[test]
-fn a_mistake_in_the_setup_is_found_without_a_run() {
+fn an_error_in_the_setup_is_found_without_a_run() {
     for (system, role, expected) in [
         ("setup = { on = 'sever', run = 'true' }", "", "expected a role or a node, found `sever`"),
         ("setup = 'echo {server-2.ip}'", "", "found `server-2`"),

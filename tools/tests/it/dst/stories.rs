@@ -156,7 +156,7 @@ fn a_story_has_the_operation_that_a_pause_has_interrupted() {
 }
 
 #[test]
-fn a_story_has_an_early_operation_that_its_client_has_complained_of() {
+fn a_story_has_an_early_operation_that_its_client_reported() {
     let script = r#"KEY=':key "k",'; event invoke append '"a"'; echo retrying >&2; sleep 0.01; event ok append '"a"'
         for value in b c d e; do op append "\"$value\""; done; op get nil '"aabcde"'"#;
     assert_in_order(&story(&client("model = 'kv'", script)), &["value: \"a\" }", "prints to stderr: retrying"]);

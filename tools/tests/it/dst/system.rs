@@ -143,7 +143,7 @@ async fn operate(cx: &Client<Params>, op: Op) {
     }
 }
 
-/// The same, with mistakes in what it declares: a bug without a line, and a bug that breaks no check.
+/// The same, with errors in its declarations: a bug without a line, and a bug that breaks no check.
 pub(crate) struct Misdeclared;
 
 impl System for Misdeclared {

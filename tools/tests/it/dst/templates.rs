@@ -354,7 +354,7 @@ fn the_trace_of_a_wrong_template_is_shown() {
 }
 
 #[test]
-fn a_mistake_in_a_template_is_found_without_a_run() {
+fn an_error_in_a_template_is_found_without_a_run() {
     let with = |client: &str, put: &str| lists("", client, &format!("get = {GET}\nput = {put}"));
     for (scenario, expected) in [
         (with("", &PUT.replace("{value}", "{valeu}")), "unknown placeholder `valeu`"),

@@ -18,8 +18,8 @@ use super::error::{Diagnostic, suggest};
 use super::locate::{Places, key_at, value_at};
 use super::plan::{Every, FaultRule, Plan};
 use super::recovery::Suppressed;
-use super::target::{Target, Targets};
 use super::swarm;
+use super::target::{Target, Targets};
 use crate::document::{Table, Value};
 
 /// All errors of a plan, without follow-up errors. `tree` is the source of the plan, so list entries have the same

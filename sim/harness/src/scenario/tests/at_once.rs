@@ -1,4 +1,4 @@
-//! All mistakes are reported together, in the order of the file, without duplicates or follow-up errors.
+//! All errors are reported together, in the order of the file, without duplicates or follow-up errors.
 
 use super::warnings::System;
 use super::{FULL, HEADER};
@@ -80,9 +80,9 @@ fn everything_is_said_at_once() {
     assert!(places.is_sorted());
 }
 
-/// A mistake causes no follow-up error.
+/// An error causes no follow-up error.
 #[test]
-fn one_mistake_is_one_error() {
+fn an_error_is_reported_once() {
     let fault = |lines: &str| format!("{HEADER}[[fault]]\n{lines}\n");
     for (text, title) in [
         (format!("{HEADER}[run]\nmain = 30\n[[fault]]\nat = \"20s\"\ndo = {{ crash = \"server\" }}\n"), "expected a duration such"),
@@ -126,9 +126,9 @@ fn one_mistake_is_one_error() {
     }
 }
 
-/// A mistake does not hide its neighbours.
+/// An error does not hide its neighbours.
 #[test]
-fn independent_mistakes_are_all_said() {
+fn independent_errors_are_all_reported() {
     let two = [
         "[[fault]]\nat = 5\nfor = 5\ndo = { crash = \"server\" }\n",
         "[[fault]]\nat = \"1s\"\ndo = { one_of = [{ crsh = \"a\" }, { wip = \"b\" }, { crash = \"server\" }] }\n",

@@ -86,7 +86,7 @@ fn changes() -> impl Strategy<Value = Vec<Change>> {
     prop::collection::vec((any::<bool>(), 0u8..5, any::<usize>(), any::<usize>()), 1..4)
 }
 
-/// Replaces a value and keeps the text valid TOML, as typical mistakes do.
+/// Replaces a value and keeps the text valid TOML, as a typical typing error does.
 fn retype(source: &str, at: usize, value: &str) -> String {
     let places: Vec<usize> = source.match_indices("= ").map(|(at, _)| at + 2).collect();
     let Some(&start) = places.get(at % places.len().max(1)) else { return source.to_owned() };
@@ -149,7 +149,7 @@ proptest! {
     }
 
     #[test]
-    fn many_mistakes_of_people_are_explained(
+    fn typical_editing_errors_are_explained(
         values in prop::collection::vec((any::<usize>(), prop::sample::select(vec![
             "5", "\"x\"", "-1", "[]", "{}", "true", "\"server\"", "{ draw = [1] }", "{ one_of = [] }", "{ crsh = 1 }", "1e300",
             "99999999999999999999",

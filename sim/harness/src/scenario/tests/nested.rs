@@ -17,7 +17,7 @@ fn they_are_drawn_by_their_whole_path() {
 }
 
 #[test]
-fn a_mistake_in_one_has_its_caret() {
+fn an_error_in_one_has_its_caret() {
     let texts = [
         format!("{HEADER}\n[system.raft]\npre_vote = true\nelecton_ticks = 20\n"),
         format!("{HEADER}raft = {{ election_ticks = {{ draw = [3, 5] }}, prevote = true }}\n"),

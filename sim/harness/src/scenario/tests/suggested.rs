@@ -31,7 +31,7 @@ fn a_phase_whose_entries_are_not_enabled_gets_nothing() {
     let off = "[[workload]]\nname = \"fill\"\nphase = \"setup\"\nenabled = false\n";
     assert_eq!(workloads(&format!("{HEADER}{off}"), 1), [MAIN]);
     let findings = findings(&format!("{HEADER}{off}"));
-    assert!(findings.diagnostics().is_empty(), "to say so is not in vain: {findings}");
+    assert!(findings.diagnostics().is_empty(), "the suggested setting has an effect: {findings}");
     let seldom = off.replace("false", "{ chance = 0.5 }");
     let with: Vec<usize> = (0..20).map(|seed| workloads(&format!("{HEADER}{seldom}"), seed).len()).collect();
     assert!(with.contains(&1) && with.contains(&2), "{with:?}");

@@ -119,7 +119,7 @@ fn at(action: &str) -> String {
 }
 
 #[test]
-fn what_is_in_vain() {
+fn settings_without_effect() {
     let texts = [
         ("no load", format!("workload = []\n{HEADER}")),
         (
@@ -187,7 +187,7 @@ fn what_is_in_vain() {
 }
 
 #[test]
-fn what_some_seed_does_is_not_in_vain() {
+fn a_setting_that_affects_some_seed_has_no_warning() {
     let servers = |text: String| text.replace("[[workload]]", "servers = { draw = [3, 7] }\n[[workload]]");
     for text in [
         servers(at("{ crash = \"random(2, server)\" }")),

@@ -36,7 +36,7 @@ pub(super) fn segment_of(image: &CrashImage, index: u64) -> Option<&str> {
     segments(image).filter(|(first, _)| *first <= index).last().map(|(_, path)| path)
 }
 
-/// The place of a record, if it is intact. The search tries every offset, so it shares no mistake with the log's scan.
+/// The place of a record, if it is intact. The search tries every offset, so it shares no bug with the log's scan.
 pub(super) fn find(image: &CrashImage, index: u64) -> Option<Place> {
     let path = segment_of(image, index)?;
     let bytes = image.read(path)?;

@@ -1,7 +1,7 @@
 //! A skewed load, and the oracle of load balancing.
 //!
 //! The oracle computes the load of each shard from the distribution of the clients' keys. It uses no count of the
-//! servers and no rate of the controller, so it notices a mistake anywhere between an operation and a move. It needs a
+//! servers and no rate of the controller, so it notices a bug anywhere between an operation and a move. It needs a
 //! run without long outages, and enough operations: about twenty in each report, for each unit of a group's weight.
 
 use std::time::Duration;

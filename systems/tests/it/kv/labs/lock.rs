@@ -51,11 +51,11 @@ fn mutual_exclusion(lab: &Lab, clients: u64) -> Result<u64> {
 }
 
 fn shows_mutual_exclusion(config: &LabConfig) {
-    let in_vain = assert_holds(config, |lab| mutual_exclusion(lab, 1));
-    assert_eq!(in_vain, [0; 3], "one client alone waits for nobody");
-    let in_vain = assert_holds(config, |lab| mutual_exclusion(lab, 5));
-    println!("{in_vain:?} attempts to get the lock were in vain");
-    assert!(in_vain.iter().all(|&in_vain| in_vain > 20), "{in_vain:?}");
+    let failures = assert_holds(config, |lab| mutual_exclusion(lab, 1));
+    assert_eq!(failures, [0; 3], "one client alone waits for nobody");
+    let failures = assert_holds(config, |lab| mutual_exclusion(lab, 5));
+    println!("{failures:?} attempts to get the lock failed");
+    assert!(failures.iter().all(|&failures| failures > 20), "{failures:?}");
 }
 
 #[test]

@@ -26,7 +26,7 @@ const ENDLESS: &str = "scenarios/kv/crash.toml --seeds 28..1000000 --for 1h --pl
 /// A sweep of the scenario that [`Project::with_programs`] writes.
 const PROGRAMS: &str = "scenarios/programs.toml --seeds 12";
 
-/// The directory of results, with all that a shell, Slurm or YAML could mistake.
+/// The directory of results, with characters that are special to a shell, Slurm or YAML.
 const RESULTS: &str = r#"it's 100%j "$(HOME)" \#"#;
 
 /// A directory with the scenarios, from which sweeps are submitted.
@@ -189,7 +189,7 @@ fn shell(script: &str) -> String {
 fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let began = Instant::now();
     while !holds() {
-        assert!(began.elapsed() < Duration::from_secs(300), "waited in vain until {what}");
+        assert!(began.elapsed() < Duration::from_secs(300), "timed out waiting until {what}");
         thread::sleep(Duration::from_millis(100));
     }
 }

@@ -113,10 +113,10 @@ fn follower_does(message: Message, instead: fn(&mut Core)) {
     before.check(&core);
 }
 
-/// Lets the monitor judge a leader at the tick after `mistake`.
-fn leader_does(mistake: impl FnOnce(&mut Core, &mut Monitor)) {
+/// Lets the monitor judge a leader at the tick after `violate`.
+fn leader_does(violate: impl FnOnce(&mut Core, &mut Monitor)) {
     let (mut core, mut monitor) = leader(|_| {});
-    mistake(&mut core, &mut monitor);
+    violate(&mut core, &mut monitor);
     monitor.tick(&mut core);
     let output = core.output();
     monitor.output(&core, &output, || 1);
