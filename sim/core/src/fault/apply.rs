@@ -32,10 +32,8 @@ pub trait SystemHooks {
 /// Applies a fault. `id` identifies it for [`undo`], and `text` describes it.
 #[doc(hidden)]
 pub fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
-    // A power cycle enters the digest under its former name, so that recorded digests stay valid.
-    let former = text.strip_prefix("power_cycle").map(|nodes| format!("restart{nodes}"));
     world::with(|world| {
-        world.kernel.hash(Tag::Fault, u64::from(id), hash_bytes(former.as_deref().unwrap_or(text).as_bytes()));
+        world.kernel.hash(Tag::Fault, u64::from(id), hash_bytes(text.as_bytes()));
         world.record_with(NodeId::HOST, Kind::Fault, |world| {
             (text.to_owned(), Payload::Fault(traced(world, id, fault)))
         });

@@ -20,8 +20,6 @@ use crate::sweep::trends::{Context, Trends};
 
 /// The directory of the records, in a results directory.
 const RECORDS: &str = "records";
-/// The name of that directory in earlier versions.
-const OLD_RECORDS: &str = "history";
 
 /// The number of bugs of a sweep that keep a long explanation. That of the others is cut to [`SHORT_BYTES`].
 const EXPLAINED: usize = 10;
@@ -145,10 +143,6 @@ fn read(file: &Path) -> Result<Record, String> {
 
 /// The records by sweep. Adds a warning for each that cannot be read.
 fn read_all(directory: &Path, warnings: &mut Vec<String>) -> BTreeMap<String, Record> {
-    let old = directory.with_file_name(OLD_RECORDS);
-    if old.is_dir() {
-        warnings.push(format!("`{}` is no longer read: move its files to `{}`", old.display(), directory.display()));
-    }
     let files = fs::read_dir(directory).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
     let mut files: Vec<std::path::PathBuf> = files.unwrap_or_else(|error| {
         if error.kind() != ErrorKind::NotFound {

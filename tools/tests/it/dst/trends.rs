@@ -121,13 +121,6 @@ fn trouble_with_the_records_changes_no_verdict() {
 }
 
 #[test]
-fn the_directory_of_an_earlier_version_is_named() {
-    let results = Results::of(CRASH, 1);
-    fs::create_dir(results.path("history")).unwrap();
-    assert!(results.dst("merge @").err.contains("history` is no longer read: move its files to"));
-}
-
-#[test]
 fn bad_input_writes_nothing() {
     let results = Results::new();
     results.refuses("merge @/nowhere --trends @/r.html", "expected a results directory");
