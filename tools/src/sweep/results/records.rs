@@ -82,7 +82,8 @@ impl SweepDirectory {
 
 fn systems(summary: &Summary) -> BTreeMap<String, System> {
     let mut systems: BTreeMap<String, System> = BTreeMap::new();
-    for row in summary.scenarios.iter().filter(|row| row.counts.runs > 0) {
+    // A scenario whose runs all tested nothing is left out, like one that did not run.
+    for row in summary.scenarios.iter().filter(|row| row.counts.runs > row.vacuous_runs()) {
         let is_alone = !summary.scenarios.iter().any(|other| other.system == row.system && other.path != row.path);
         systems.entry(row.system.clone()).or_default().scenarios.insert(row.path.clone(), scenario(row, is_alone));
     }

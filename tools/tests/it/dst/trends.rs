@@ -92,6 +92,13 @@ fn a_missed_canary_and_an_early_stop_are_reported() {
 }
 
 #[test]
+fn a_scenario_that_tested_nothing_does_not_hide_the_bugs_of_the_others() {
+    let results = Results::new();
+    results.dst(&format!("sweep tests/others/vacuous.toml {CRASH} --results @"));
+    assert_eq!(results.report()["bugs"][0]["state"], "new");
+}
+
+#[test]
 fn a_scenario_is_idle_if_another_one_reaches_all_that_it_does() {
     let results = Results::new();
     results.dst("sweep tests/scenarios/calm.toml --seeds 101 --results @");
