@@ -34,7 +34,9 @@ impl Rules<'_> {
                 self.report(title, span, "expected only one", "write a [[fault]] for each");
             }
         }
-        if rule.exact.is_some() && self.plan.frozen.is_none() && !self.suppressed.frozen {
+        // A frozen file that has lost its table has `exact` in every fault, so only the first is reported.
+        let is_first_exact = self.plan.faults.iter().position(|rule| rule.exact.is_some()) == Some(index);
+        if is_first_exact && self.plan.frozen.is_none() && !self.suppressed.frozen {
             let help = "use `at` instead; `exact` needs the [frozen] table that `dst replay --freeze` writes";
             self.report("`exact` outside of a frozen file", self.span_in_fault(index, "exact"), "not a trigger", help);
         }
