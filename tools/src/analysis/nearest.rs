@@ -1,8 +1,9 @@
 //! Finds the passing run that is most similar to a failing run.
 //!
-//! A candidate lacks one listed preemption or one fault, or is reseeded from some time on. The listed preemptions are
-//! tried first, because a shrunk run lists only those of its race. Of the other candidates, those that diverge later
-//! are tried first.
+//! A candidate is the failing run with one change. It lacks one of the `preemptions` that `dst shrink` has listed, or
+//! it lacks one fault, or it is *reseeded*: it has other random draws from some moment on. The preemptions are tried
+//! first, because shrinking leaves only those that the bug needs. Of the other candidates, those that diverge later are
+//! tried first.
 
 use std::cmp::Reverse;
 use std::ops::ControlFlow;
@@ -28,13 +29,16 @@ const TRIES: u64 = 3;
 /// The maximum number of listed preemptions that are left out in turn, beginning with the last.
 const MAX_PREEMPTIONS: usize = 16;
 
+/// A number of hits that no breakpoint reaches. It is the largest integer that TOML can hold.
+const NEVER: u64 = i64::MAX as u64;
+
 /// One of the two runs of a comparison.
 pub(crate) struct Side<'a> {
     /// The run's name in the output.
     pub name: String,
     /// The scenario.
     pub task: Task<'a>,
-    /// The seed.
+    /// The seed. For a reseeded task it is the number of the branch instead: see [`Task::reseed`].
     pub seed: u64,
 }
 
@@ -92,7 +96,7 @@ fn without_a_preemption<'a>(subject: &Subject<'a>, failing: &FailingRun) -> Resu
         // Removing the entry would remove its breakpoint too, and the runs would diverge at the first hit. So it stays,
         // with a hit that never comes.
         let mut changed = listed.clone();
-        changed[index].hit = i64::MAX as u64;
+        changed[index].hit = NEVER;
         let file = ScenarioFile { preemptions: Some(changed), ..failing.frozen.clone() };
         let lacks = format!("the preemption at hit {hit} of {at} on {on}");
         candidates.push(edited(subject, failing.report.seed, &file, &lacks)?);
@@ -107,6 +111,7 @@ fn without_a_fault<'a>(subject: &Subject<'a>, failing: &FailingRun) -> Result<Ve
         let Some(exact) = fault.exact.filter(|exact| exact.ns <= failing.failure.at_ns) else { continue };
         let mut file = failing.frozen.clone();
         file.faults.remove(index);
+        // The report and the frozen run list the faults in the same order.
         let line = failing.report.faults.get(index).map_or("", |line| line.trim());
         candidates.push((exact.ns, edited(subject, failing.report.seed, &file, &format!("the fault {line}"))?));
     }

@@ -111,7 +111,7 @@ impl Snapshot {
 
     /// Marks a file or directory to be copied by [`Snapshot::write`], unless it cannot be read.
     pub(crate) fn add_file(&mut self, path: &Path) {
-        if !self.has(path)
+        if !self.has_copy(path)
             && let Ok(hash) = hash_of(path)
         {
             self.manifest.files.insert(path.to_owned(), hash);
@@ -119,7 +119,7 @@ impl Snapshot {
     }
 
     /// Whether a file is copied, as opposed to only listed.
-    pub(crate) fn has(&self, path: &Path) -> bool {
+    pub(crate) fn has_copy(&self, path: &Path) -> bool {
         self.manifest.files.contains_key(path)
     }
 

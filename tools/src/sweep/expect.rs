@@ -1,8 +1,10 @@
-//! Evaluates `[expect.sweep]`: bounds on the sums of a scenario's counters.
+//! Evaluates what only the totals of a scenario's runs can show. That is mainly `[expect.sweep]`, the bounds on the
+//! sums of its counters. This module also detects a scenario whose runs are mostly vacuous, one whose faults were all
+//! refused, and a known failure that has become far more frequent than its `rate`.
 //!
-//! A sum only grows. So a maximum that is exceeded is final, but a minimum that is not reached says nothing until the
-//! scenario has had the number of runs that the minimum was written for. Only sums and numbers of runs decide, so the
-//! merge of shards agrees with the whole sweep.
+//! A sum only grows. So a minimum that is not reached says nothing until the scenario has had the number of runs that
+//! the minimum was written for. A maximum that is exceeded counts at once, except that one above 0 needs `--seeds`.
+//! Only sums and numbers of runs decide, so the merge of shards agrees with the whole sweep.
 
 use seedbed::scenario::{Bounds, DECLARED, Expect, is_minimum_a_guarantee};
 use seedbed::{Counters, Report, is_mostly_vacuous};
@@ -84,8 +86,11 @@ impl Summary {
     fn all_refused(&self, row: &ScenarioRow) -> Option<Unmet> {
         let runs = row.counts.runs;
         let found = *row.counters.get(REFUSED)?;
+        // Fewer than one refusal per run does not count.
+        let are_all_refused = found >= runs && row.faults() == 0;
+        let is_expected = row.expect.contains_key(REFUSED);
         let is_conclusive = row.counts.failed == 0 && !self.is_cut();
-        if found < runs || row.faults() > 0 || row.expect.contains_key(REFUSED) || !is_conclusive {
+        if !are_all_refused || is_expected || !is_conclusive {
             return None;
         }
         let explanation = format!(
@@ -151,7 +156,8 @@ impl Summary {
         let why_not_enforced = if too_short {
             Some(format!("it needs {}", text::count(needed, "run")))
         } else if is_exceeded {
-            // Without a limit on the seeds, any maximum above 0 is exceeded in the end, and sooner on a faster host.
+            // Without `--seeds` the number of runs depends on the speed of the host, and a sum eventually exceeds any
+            // maximum above 0. So only `max = 0` is enforced then.
             let depends_on_speed = self.seeds.is_none() && expected.max != Some(0);
             depends_on_speed.then(|| "it needs --seeds".to_owned())
         } else {

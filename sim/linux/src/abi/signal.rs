@@ -92,6 +92,21 @@ impl SigInfo {
         SigInfo { signal, code, source: [address as u32, (address >> 32) as u32], ..SigInfo::new_zeroed() }
     }
 
+    /// `si_pid`, if a process has sent the signal.
+    pub(crate) fn sender(&self) -> i32 {
+        self.source[0] as i32
+    }
+
+    /// The id of the POSIX timer that has sent the signal, if one has.
+    pub(crate) fn timer_id(&self) -> Option<i32> {
+        (self.code == libc::SI_TIMER).then_some(self.source[0] as i32)
+    }
+
+    /// Sets `si_overrun` in the signal of a POSIX timer.
+    pub(crate) fn set_overrun(&mut self, overrun: u32) {
+        self.source[1] = overrun;
+    }
+
     /// Converts the information to a `struct signalfd_siginfo`, as an array of 32-bit words.
     pub(crate) fn for_signalfd(&self) -> [u32; 32] {
         // The indices of `ssi_pid`, `ssi_uid`, `ssi_tid`, `ssi_overrun`, `ssi_status`, `ssi_int` and `ssi_ptr`.

@@ -25,7 +25,7 @@ use crate::host::declined::decline;
 use crate::monitor::{deadlocks, failures, goroutines, leaks, runtimes};
 use crate::process::mappings::MAX_DIRTY;
 use crate::process::memory::VirtualMemory;
-use crate::process::{Sequel, Thread};
+use crate::process::{FollowUp, Thread};
 use crate::syscalls::inotify::Observed;
 use crate::syscalls::{describe, dispatch};
 
@@ -170,7 +170,7 @@ fn resume(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) -> Trap 
     let space = memory.space().expect("a process ends after its threads");
     let mut context = thread.context();
     let budget = thread.cpu.budget.get();
-    let clock = process.clocks.last_reading();
+    let clock = process.clocks.before_next_reading();
     let mut counters = Counters { budget, clock };
     let trap = context.resume(&space, &mut counters);
 
@@ -274,9 +274,9 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices, wa
     }
 
     // The handlers of clone(2) and execve(2) only prepare the new thread, because they are in a lower layer.
-    match thread.call.sequel.take() {
+    match thread.call.follow_up.take() {
         None => {}
-        Some(Sequel::Child(child)) => {
+        Some(FollowUp::Child(child)) => {
             start(&child);
             let process = child.process.clone();
             drop(child);
@@ -284,7 +284,7 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices, wa
                 thread.wait_for_vfork(&process).await;
             }
         }
-        Some(Sequel::Exec(loaded)) => {
+        Some(FollowUp::Exec(loaded)) => {
             // The call is recorded first, because the trace reads its arguments from the memory of the old program.
             if record(thread, call, args, result, slices) == AfterCall::Crashed {
                 return pending().await;

@@ -13,9 +13,9 @@ use crate::abi::errno::ENOENT;
 #[derive(Clone)]
 pub(crate) enum Place {
     Disk(DirNo),
-    /// A directory that was not on the disk when it was opened, such as one in `/proc` or one of the host. It is
-    /// identified by its path.
-    Over(String, Metadata),
+    /// A directory that was [off the disk](crate::paths) when it was opened, such as one in `/proc` or one of the host.
+    /// It is identified by its path.
+    OffDisk(String, Metadata),
 }
 
 #[derive(Clone)]
@@ -35,6 +35,7 @@ pub(crate) struct Dirent {
 }
 
 impl Default for Directory {
+    /// The root directory.
     fn default() -> Directory {
         Directory::on_disk(ROOT)
     }
@@ -45,20 +46,21 @@ impl Directory {
         Directory { place: Place::Disk(number), entries: RefCell::default() }
     }
 
-    pub(crate) fn over_disk(path: String, metadata: Metadata) -> Directory {
-        Directory { place: Place::Over(path, metadata), ..Directory::default() }
+    pub(crate) fn off_disk(path: String, metadata: Metadata) -> Directory {
+        Directory { place: Place::OffDisk(path, metadata), ..Directory::default() }
     }
 
     /// The current path of the directory, without the leading `/`. Fails with `ENOENT` if it has been removed.
     pub(crate) fn path(&self) -> Result<String> {
         match &self.place {
             Place::Disk(number) => world::with(|world| world.disk().namespace().path_of(*number)).ok_or(ENOENT),
-            Place::Over(path, _) => Ok(path.clone()),
+            Place::OffDisk(path, _) => Ok(path.clone()),
         }
     }
 
     /// Where the directory is stored now. Fails with `ENOENT` if it has been removed.
     pub(crate) fn place(&self) -> Result<Place> {
+        // A directory that has been removed has no path.
         self.path()?;
         Ok(match self.number() {
             Some(number) => Place::Disk(number),
@@ -66,14 +68,14 @@ impl Directory {
         })
     }
 
-    /// The directory's number on the disk, if it is there now.
+    /// The directory's number on the disk, or `None` if it is off the disk. A removed directory keeps its number.
     ///
     /// A directory of the lower layer is copied to the disk when a file is created in it. A descriptor that was opened
     /// earlier must then refer to the copy, so that its fsync(2) makes the new file durable.
     pub(crate) fn number(&self) -> Option<DirNo> {
         match &self.place {
             Place::Disk(number) => Some(*number),
-            Place::Over(path, _) => world::with(|world| {
+            Place::OffDisk(path, _) => world::with(|world| {
                 let copy = world.disk().namespace().walk(ROOT, path, Follow::Never, Caller::default());
                 copy.and_then(|copy| copy.directory()).ok()
             }),
@@ -81,14 +83,14 @@ impl Directory {
     }
 
     pub(crate) fn metadata(&self) -> Metadata {
-        match (self.number(), &self.place) {
-            (None, Place::Over(_, metadata)) => *metadata,
-            (Some(dir), _) | (None, &Place::Disk(dir)) => {
-                world::with(|world| world.disk().namespace().metadata(&Entry::Dir(dir)))
-            }
+        let on_disk = |dir| world::with(|world| world.disk().namespace().metadata(&Entry::Dir(dir)));
+        match &self.place {
+            Place::Disk(dir) => on_disk(*dir),
+            Place::OffDisk(_, original) => self.number().map_or(*original, on_disk),
         }
     }
 
+    /// fsync(2). It does nothing for a directory that is off the disk, or that has been removed.
     pub(crate) async fn sync(&self) -> Result<()> {
         if let (Some(dir), Ok(path)) = (self.number(), self.path()) {
             names::sync_dir(Some(dir), &path).await?;

@@ -40,6 +40,7 @@ impl Stream for EventFd {
     }
 
     fn write(&self, _: &dyn CallingThread, bytes: &[u8]) -> Result {
+        // A write must have exactly 8 bytes, as on Linux 7.3. Older versions accepted a longer one.
         let added = u64::from_ne_bytes(bytes.try_into().map_err(|_| EINVAL)?);
         require(added <= MAX_COUNT, EINVAL)?;
         // A write that would overflow the counter has to wait for a read.

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `files` | the executables, libraries and mounted directories that programs read |
 //! | `processor` | the variables that hide the features of the processor from runtimes |
-//! | `declined` | the errors that a program gets where it might succeed on the host, for the report of the run |
+//! | `declined` | the requests that fail here but might succeed on real Linux, for the report of the run |
 
 pub(crate) mod declined;
 pub(crate) mod files;

@@ -1,7 +1,7 @@
 //! Reports the failures of a program, together with what its threads were doing and what it printed last.
 //!
-//! A crash *fails the node*, which a scenario may then restart. A deadlock, a livelock or an invalid assertion *fails
-//! the run*, which no restart can undo.
+//! A program that dies *fails the node*, which a scenario may then restart. A deadlock, a livelock or a malformed
+//! message of the Antithesis SDK *fails the run*, which no restart can undo.
 
 use std::time::Duration;
 
@@ -30,8 +30,9 @@ pub(super) fn shown_line(line: &str) -> String {
     printable(line).chars().take(MAX_LINE_SHOWN).collect()
 }
 
-/// As [`last_lines`], including a line that has no line break yet.
-fn last_output(process: &Process) -> String {
+/// As [`last_lines`], for a program that has ended. It first flushes the console, so that a last line without a line
+/// break is included. Like any line, that one then enters the digest and the trace.
+fn flush_and_last_lines(process: &Process) -> String {
     process.tree.console.flush();
     last_lines(process)
 }
@@ -58,15 +59,16 @@ pub(super) fn kind_of(process: &Process, how: ProgramFailure) -> FailureKind {
 }
 
 /// Reports that the program has died. Its node fails as after a panic, so a supervisor may restart it.
-pub(super) fn fail_node(process: &Process, how: ProgramFailure, place: Option<&str>, text: &str) {
-    fail_node_without_output(process, how, place, &format!("{text}{}", last_output(process)));
+/// `function`, if given, becomes part of the failure's identity.
+pub(super) fn fail_node(process: &Process, how: ProgramFailure, function: Option<&str>, text: &str) {
+    fail_node_without_output(process, how, function, &format!("{text}{}", flush_and_last_lines(process)));
 }
 
 /// As [`fail_node`], but does not append the last output, because the text has been extracted from that output.
-pub(super) fn fail_node_without_output(process: &Process, how: ProgramFailure, place: Option<&str>, text: &str) {
+pub(super) fn fail_node_without_output(process: &Process, how: ProgramFailure, function: Option<&str>, text: &str) {
     let text = format!("{} on {} {text}", process.name(), node::this().name());
     let failure = Failure::new(kind_of(process, how), world::now(), text);
-    let failure = if let Some(place) = place { failure.refined(place) } else { failure };
+    let failure = if let Some(function) = function { failure.refined(function) } else { failure };
     world::with(|world| world::panics::end(world, world.kernel.here(), failure));
 }
 
@@ -74,12 +76,13 @@ pub(super) fn fail_node_without_output(process: &Process, how: ProgramFailure, p
 pub(crate) fn fail_ended(process: &Process, status: ExitStatus) {
     match status {
         ExitStatus::Exited(code) => {
-            let output = last_output(process);
-            let declared = process.program().causes.iter().find(|(text, _)| output.contains(text));
-            if process.program().restarts_on_exit && declared.is_none() {
+            let output = flush_and_last_lines(process);
+            // A cause that the scenario names fails the node even if exits are restarted.
+            let known_cause = process.program().causes.iter().find(|(text, _)| output.contains(text));
+            if process.program().restarts_on_exit && known_cause.is_none() {
                 return restart_after_exit(process, code);
             }
-            let how = ProgramFailure::Exited { code, cause: declared.map(|(_, cause)| cause.clone()) };
+            let how = ProgramFailure::Exited { code, cause: known_cause.map(|(_, cause)| cause.clone()) };
             let is_daemon = code == 0 && process.tree.process_count() > 0;
             let help =
                 if is_daemon { ", leaving other processes behind: run the daemon in the foreground" } else { "" };
@@ -93,7 +96,12 @@ pub(crate) fn fail_ended(process: &Process, status: ExitStatus) {
 }
 
 fn restart_after_exit(process: &Process, code: u8) {
-    let text = format!("{} on {} exited with code {code}{}", process.name(), node::this().name(), last_output(process));
+    let text = format!(
+        "{} on {} exited with code {code}{}",
+        process.name(),
+        node::this().name(),
+        flush_and_last_lines(process)
+    );
     world::with(|world| {
         let node = world.kernel.here();
         world.record_with(node, Kind::Node, |_| (format!("exited with code {code}"), Payload::Down(Down::Exited)));
@@ -102,7 +110,8 @@ fn restart_after_exit(process: &Process, code: u8) {
     });
 }
 
-/// Fails the run, whatever supervises the node, and stops the program where it is.
+/// Fails the run, whatever supervises the node, and stops the program where it is. The program has not ended, so the
+/// console is not flushed, and the failure shows only complete lines.
 pub(super) fn fail_run(process: &Process, kind: FailureKind, text: &str) {
     let text = format!("{} on {} {text}{}", process.name(), node::this().name(), last_lines(process));
     world::with(|world| {
@@ -118,14 +127,15 @@ pub(super) fn fail_run(process: &Process, kind: FailureKind, text: &str) {
 #[cold]
 pub(crate) fn fail_linking(process: &Process) {
     let name = process.name();
-    let output = last_output(process);
+    let output = flush_and_last_lines(process);
     if process.is_main() || output.contains("cannot open shared object file: No such file") {
         world::fail_host(format!("the dynamic linker cannot load {name}: install the libraries that it needs{output}"));
     }
 }
 
-/// Ends a process by a signal. A crash also fails the node, unless the program allows it: `allow_crashes` covers the
-/// main process, and `allow_panics` covers its descendants.
+/// Ends a process by a signal. If the signal shows a defect of the process, as `SIGSEGV` does, the node fails too,
+/// unless the program allows that. `allow_crashes` covers the main process. `allow_panics` covers its descendants,
+/// since a program that handles its own panics is also expected to handle the deaths of its children.
 #[cold]
 pub(crate) async fn end_by_signal(thread: &Thread, signal: FatalSignal) {
     let program = thread.process.program();
@@ -163,6 +173,7 @@ pub(crate) fn exit_hanging(thread: &Thread) -> ! {
         None => "at an unknown location".to_owned(),
     };
     let site = {
+        // As during a backtrace, the simulator's own calls of the C library are not intercepted meanwhile.
         let _passthrough = Passthrough::begin();
         thread.process.memory().space().and_then(|space| thread.context().name_loop(&space))
     };
@@ -172,8 +183,8 @@ pub(crate) fn exit_hanging(thread: &Thread) -> ! {
     let help = format!("that code has no system call or breakpoint{}", remedy.unwrap_or_default());
     let whose = format!("{} of {} on {}", thread.title(), thread.process.name(), node::this().name());
     let text = format!("{whose} does not return to the simulator: it is {place}; {help}");
-    let is_in_start = world::with(|world| !world.history.has_ended_setup());
-    fatal::exit(fatal::failure(ProcessEnd::Hang { spin_loop: site, is_in_start }, text))
+    let is_in_setup = world::with(|world| !world.history.has_ended_setup());
+    fatal::exit(fatal::failure(ProcessEnd::Hang { spin_loop: site, is_in_start: is_in_setup }, text))
 }
 
 /// Ends the process with `SIGBUS`, as Linux does when a store to a shared mapping fails.
@@ -192,10 +203,11 @@ fn bus_error(thread: &Thread, address: usize, why: &str) -> String {
     format!("received SIGBUS at address {address:#x}{}", place.unwrap_or_default())
 }
 
-/// Fails the node, and ends the process by a signal. The identity of the failure has the program's innermost function.
+/// Fails the node, and ends the process by a signal. The innermost function of the program's own code becomes part of
+/// the failure's identity.
 fn die(thread: &Thread, signal: i32, how: ProgramFailure, what: &str, frames: &[Frame]) {
-    let place = frames.iter().find(|frame| is_own(frame)).map(|frame| &*frame.function);
-    fail_node(&thread.process, how, place, &format!("died: {} {what}{}", thread.title(), show(frames)));
+    let function = frames.iter().find(|frame| is_own(frame)).map(|frame| &*frame.function);
+    fail_node(&thread.process, how, function, &format!("died: {} {what}{}", thread.title(), show(frames)));
     thread.process.end(ExitStatus::Signaled(signal));
 }
 

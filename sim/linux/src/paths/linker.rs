@@ -72,5 +72,5 @@ pub(super) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Re
 }
 
 fn directory(path: &str) -> Resolved {
-    Resolved::Directory(Directory::over_disk(normalize(path), metadata::at_path(path, libc::S_IFDIR | 0o555, 0, 0)))
+    Resolved::Directory(Directory::off_disk(normalize(path), metadata::at_path(path, libc::S_IFDIR | 0o555, 0, 0)))
 }

@@ -76,7 +76,7 @@ impl Resolved {
             files::Entry::Link(target) => Resolved::Link { path: path.to_owned(), target: to_text(&target) },
             files::Entry::Directory => {
                 let status = metadata::at_path(path, libc::S_IFDIR | mode, 0, modified);
-                Resolved::Directory(Directory::over_disk(path.to_owned(), status))
+                Resolved::Directory(Directory::off_disk(path.to_owned(), status))
             }
         }
     }
@@ -120,7 +120,7 @@ impl Resolved {
             Resolved::SharedMemory(name) => {
                 let status = Tmpfs::of_node().get(&name)?.metadata();
                 require(status.is_dir(), ENOTDIR)?;
-                Ok(Directory::over_disk(format!("dev/shm/{name}"), status))
+                Ok(Directory::off_disk(format!("dev/shm/{name}"), status))
             }
             _ => Err(ENOTDIR),
         }
@@ -247,7 +247,7 @@ fn start_of(thread: &Thread, at: Fd, path: &str) -> Result<(DirNo, String)> {
     };
     Ok(match from {
         Place::Disk(dir) => (dir, path.to_owned()),
-        Place::Over(above, _) => (ROOT, format!("/{above}/{path}")),
+        Place::OffDisk(above, _) => (ROOT, format!("/{above}/{path}")),
     })
 }
 
@@ -340,7 +340,7 @@ fn link_at(thread: &Thread, path: &str) -> Option<String> {
     let tree = &thread.process.tree;
     let found = match mounts::find(tree, path) {
         Some(mounted) => mounted,
-        None if generated::has(thread, path) => return generated::link_at(thread, path),
+        None if generated::is_responsible_for(thread, path) => return generated::link_at(thread, path),
         None => lower::find(tree, path)?,
     };
     match found.ok()?.entry {

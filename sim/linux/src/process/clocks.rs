@@ -17,13 +17,14 @@ use crate::time::{Clock, Deadline, Steps, cpu_time, monotonic};
 
 /// What a process has read of the clocks, and the processor time that it has used.
 ///
-/// Virtual time stands still in a poll, but two readings of a clock must differ, as on real hardware. So each reading
-/// adds a nanosecond, and the readings may be a little ahead of the node's clocks.
+/// Virtual time stands still while a thread runs, but two readings of a clock must differ, as on real hardware. So each
+/// reading adds a nanosecond, and the readings may be a little ahead of the node's clocks.
 #[derive(Default)]
 pub(crate) struct Clocks {
-    /// The last reading of the monotonic clock, in nanoseconds. Relatives share it, since they compare their readings.
+    /// The last reading of the monotonic clock, in nanoseconds. A child of fork(2) shares it with its parent, since
+    /// they may compare their readings.
     last_reading: Rc<Cell<u64>>,
-    /// The steps of all its threads.
+    /// The processor time of all its threads, in steps: see `exec::slices`.
     pub steps: Steps,
 }
 
@@ -32,9 +33,10 @@ impl Clocks {
         Clocks { last_reading: self.last_reading.clone(), steps: Steps::default() }
     }
 
-    /// The next reading of the monotonic clock is a nanosecond after this.
+    /// One nanosecond less than the next reading of the monotonic clock. That is the last reading or, if virtual time
+    /// has passed it, the current time minus one.
     #[inline]
-    pub(crate) fn last_reading(&self) -> u64 {
+    pub(crate) fn before_next_reading(&self) -> u64 {
         self.last_reading.get().max(monotonic() - 1)
     }
 
@@ -43,7 +45,7 @@ impl Clocks {
         self.last_reading.set(nanos);
     }
 
-    /// How far the readings of clocks are ahead of the clocks.
+    /// How far the added nanoseconds have put the readings ahead of virtual time.
     fn lead(&self) -> Duration {
         Duration::from_nanos(self.last_reading.get().saturating_sub(monotonic()))
     }
@@ -71,7 +73,7 @@ impl Clocks {
 }
 
 impl Thread {
-    /// The clock with a number of clock_gettime(2).
+    /// The clock for a `clockid_t`.
     #[inline]
     pub(crate) fn clock(&self, id: i32) -> Result<Clock> {
         Ok(match id {
@@ -106,16 +108,17 @@ impl Thread {
         Ok(steps)
     }
 
-    /// Reads a clock. Each reading is later than the previous one, unless the thread is being probed for polling.
+    /// Reads a clock. Each reading of the monotonic or the wall clock adds a nanosecond, except while a probe tests
+    /// whether the thread busy-waits: see `exec::polling`.
     pub(crate) fn read_clock(&self, clock: &Clock) -> Duration {
-        // The lead is not added to CPU time. It shrinks as virtual time passes, so that clock could go backwards.
+        // CPU time gets no lead. The lead shrinks as virtual time passes, which could make CPU time go backwards.
         if let Clock::Cpu(_) = clock {
             return clock.now();
         }
         let clocks = &self.process.clocks;
         // During a probe the readings must be equal, so that a loop on the clock repeats its states.
         let advance = if self.cpu.is_probed.get() { 0 } else { 1 };
-        clocks.set_last_reading(clocks.last_reading() + advance);
+        clocks.set_last_reading(clocks.before_next_reading() + advance);
         clock.now() + clocks.lead()
     }
 
@@ -127,7 +130,7 @@ impl Thread {
             return 0;
         }
         let clocks = &self.process.clocks;
-        clocks.set_last_reading(clocks.last_reading() + 1);
+        clocks.set_last_reading(clocks.before_next_reading() + 1);
         nanos(Clock::Monotonic.now() + clocks.lead())
     }
 }

@@ -42,7 +42,7 @@ pub(crate) use relations::StateChange;
 use seedbed_core::base::wait_queue::IN;
 pub(crate) use spawn::Spawn;
 pub(crate) use table::ProcessTable;
-pub(crate) use thread::{Scheduling, Sequel, Thread, random_stream, random_words};
+pub(crate) use thread::{FollowUp, Scheduling, Thread, random_stream, random_words};
 pub(crate) use tree::ProcessTree;
 
 use crate::abi::errno::ESRCH;

@@ -46,7 +46,8 @@ pub(crate) struct Spawn {
     pub restarts_on_exit: bool,
     /// Whether standard output is a terminal. By default, it is one only for a server whose output is a log.
     pub has_terminal: Option<bool>,
-    /// Whether a panic is treated as ordinary output, and does not fail the node.
+    /// Whether a panic is treated as ordinary output, and does not fail the node. A child process may then abort or
+    /// fault without failing the node, too.
     pub allows_panics: bool,
     /// Whether a crash of its main process is treated as an ordinary exit status, and does not fail the node.
     pub allows_crashes: bool,

@@ -1,5 +1,5 @@
 //! The state of a thread of a program, and the operations that system calls need from it, such as waiting and accessing
-//! memory. Each thread is a task of the simulator's kernel, so pauses, slow processors and crashes apply to it.
+//! memory. Each thread is a task of the simulator's kernel, so pauses, slow processors and power losses apply to it.
 
 use std::cell::{Cell, RefCell, RefMut};
 use std::future::{Future, poll_fn};
@@ -42,7 +42,7 @@ pub(crate) struct Thread {
     draws: Cell<u64>,
 }
 
-/// The task of the kernel that runs a thread.
+/// The task of the simulator's kernel that runs a thread.
 pub(crate) struct Task {
     handle: Cell<Option<AbortHandle>>,
     /// Wakes the task. Until the task is first polled, this is a waker that does nothing.
@@ -68,17 +68,24 @@ impl Task {
     }
 }
 
-/// A thread's use of the processor, in steps.
+/// A thread's use of the processor. It is counted in steps, the unit of simulated work: see `exec::slices`.
 #[derive(Default)]
 pub(crate) struct Cpu {
     /// The steps that are left of its time slice.
     pub budget: Cell<i64>,
     /// All steps that it has taken.
     pub steps: Steps,
-    /// Whether it is being probed for polling, during which the clocks stand still.
+    /// Whether a probe is testing if the thread busy-waits: see `exec::polling`. The clocks stand still meanwhile.
     pub is_probed: Cell<bool>,
-    /// Whether its last probe has found that it polls.
+    /// Whether its last probe has found that it busy-waits.
     pub is_polling: Cell<bool>,
+}
+
+impl Cpu {
+    /// Gives up the rest of the time slice.
+    pub(crate) fn end_slice(&self) {
+        self.budget.set(0);
+    }
 }
 
 /// The scheduling parameters that a thread has set. They are only stored so that it can read them back, since the seed
@@ -92,13 +99,6 @@ pub(crate) struct Scheduling {
     pub excluded_cpus: u64,
 }
 
-impl Cpu {
-    /// Gives up the rest of the time slice.
-    pub(crate) fn end_slice(&self) {
-        self.budget.set(0);
-    }
-}
-
 /// The system call that a thread is in.
 #[derive(Default)]
 pub(crate) struct Call {
@@ -108,13 +108,13 @@ pub(crate) struct Call {
     pub is_in_linker: Cell<bool>,
     /// Whether it waits with a timeout.
     pub has_deadline: Cell<bool>,
-    pub sequel: Cell<Option<Sequel>>,
+    pub follow_up: Cell<Option<FollowUp>>,
     /// A buffer that reads and writes reuse.
     pub scratch: Cell<Vec<u8>>,
 }
 
 /// The work that remains after a successful clone(2) or execve(2), and that the thread's main loop performs.
-pub(crate) enum Sequel {
+pub(crate) enum FollowUp {
     /// A thread to start, which may be the first of a new process.
     Child(Rc<Thread>),
     /// A program that replaces that of the process.
@@ -145,6 +145,7 @@ pub(crate) fn random_stream(thread: i32, execs: u32) -> u32 {
 pub(crate) fn random_words(stream: u32, from: u64) -> impl Iterator<Item = u64> {
     let (key, incarnation) =
         world::with(|world| (world.node(world.kernel.here()).random, world.kernel.current.incarnation));
+    // A draw is a pure function of the node's key, an entity and an index, so the stream needs no state.
     let entity = u64::from(incarnation) << 32 | u64::from(stream);
     (from..=u64::MAX).map(move |index| key.draw(entity, index).0)
 }
@@ -154,8 +155,9 @@ fn make_dirty(address: usize, len: usize) -> bool {
     Thread::running().is_some_and(|thread| thread.process.memory().make_dirty(address, len))
 }
 
-/// A crash or the end of the run drops the tasks of all threads. The last thread then ends its process, even if the
-/// `Child` was leaked. Otherwise its address space would stay mapped, and block all later runs.
+/// A power loss, a kill or the end of the run drops the tasks of all threads. The last thread then ends its process,
+/// even if the handle `program::Child` was leaked. Otherwise its address space would stay mapped, and block all later
+/// runs.
 impl Drop for Thread {
     fn drop(&mut self) {
         if !self.task.has_exited() && self.process.threads().is_empty() {
@@ -207,6 +209,7 @@ impl Thread {
     pub(crate) fn leave_process(&self) {
         self.task.has_exited.set(true);
         self.process.threads.borrow_mut().retain(|thread| !std::ptr::eq(thread.as_ptr(), self));
+        // The signals that this thread was chosen to take must go to another thread.
         self.process.choose_receivers();
         if let Some(heir) = self.process.threads().first() {
             self.hand_over_children(heir.id);
@@ -273,8 +276,8 @@ impl Thread {
         .await
     }
 
-    /// As [`Thread::wait`], for the calls that Linux never restarts. They fail with `EINTR` after any handler, and even
-    /// without one if the process was stopped and continued meanwhile: see signal(7).
+    /// As [`Thread::wait`], for epoll_wait(2), sigtimedwait(2) and socket calls with a timeout. These fail with `EINTR`
+    /// after any handler, and even without one if the process was stopped and continued meanwhile: see signal(7).
     pub(crate) async fn wait_without_restart<T>(
         &self,
         deadline: Option<Deadline>,

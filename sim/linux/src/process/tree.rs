@@ -18,7 +18,7 @@ pub(crate) struct ProcessTree {
     pub console: Rc<Console>,
     /// The writing end of standard input, until that is closed.
     pub input: RefCell<Option<PipeEnd>>,
-    /// Standard output, as long as a process has it open.
+    /// Standard output. The reference is weak, so that its count shows when the last process has closed it.
     pub output: RefCell<Weak<OpenFile>>,
     /// The process that the simulator has started. The program counts as ended when this process ends.
     pub main: RefCell<Weak<Process>>,
@@ -26,7 +26,8 @@ pub(crate) struct ProcessTree {
     pub sent_by_faults: Cell<SignalSet>,
     /// The number of its system calls that have blocked or had an effect. It stands still in a livelock.
     pub progress: Cell<u64>,
-    /// What lies below the disk: normalized paths, each with the file or directory of the host that is there.
+    /// The [lower layer](crate::paths::lower), as pairs of a path that the program sees, without the leading `/`, and
+    /// the path on the host that provides it.
     pub lower: RefCell<Vec<(String, PathBuf)>>,
     /// Present if the program is a test.
     pub test: Option<TestState>,
@@ -59,7 +60,8 @@ impl ProcessTree {
         self.members.borrow().len()
     }
 
-    /// Sends `SIGTERM` to all its processes, and waits for their ends.
+    /// Sends `SIGTERM` to all its processes, and waits until they have ended. There is no timeout, and processes that
+    /// start meanwhile are not included.
     pub(crate) async fn terminate(&self) {
         let processes = self.processes();
         for process in &processes {

@@ -17,7 +17,7 @@ use crate::fd::Object;
 use crate::fd::regular::{Contents, ReadOnly};
 use crate::host::declined::decline;
 use crate::paths::{self, PathArg, Resolved, caller};
-use crate::process::{Exe, ExecFile, Sequel, Thread, random_stream};
+use crate::process::{Exe, ExecFile, FollowUp, Thread, random_stream};
 
 /// The most bytes of one argument or variable, with its NUL: Linux's `MAX_ARG_STRLEN`.
 const MAX_STRING: usize = 32 * PAGE;
@@ -59,7 +59,7 @@ pub(super) async fn execveat(thread: &Thread, name: PathArg, [args, env]: [Ptr<u
                 Err(LoadError::Program(why)) if is_sanitized => return Err(decline(why, EPERM)),
                 loaded => loaded.map_err(errno_of)?,
             };
-            thread.call.sequel.set(Some(Sequel::Exec(Box::new(loaded))));
+            thread.call.follow_up.set(Some(FollowUp::Exec(Box::new(loaded))));
             return Ok(());
         };
         invocation.exe.file = open(thread, paths::resolve(thread, Fd::CWD, &interpreter, Follow::Always)?).await?;

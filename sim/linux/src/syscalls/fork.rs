@@ -12,13 +12,13 @@ use crate::abi::errno::*;
 use crate::abi::signal::SIGNALS;
 use crate::abi::{Ptr, Result, names, require};
 use crate::host::declined::decline;
-use crate::process::{Process, Sequel, Thread};
+use crate::process::{FollowUp, Process, Thread};
 
 /// The flags that must accompany `CLONE_THREAD`. Linux requires only `CLONE_VM` and `CLONE_SIGHAND`, but here the
 /// threads of a process also share their descriptors and their working directory.
 const THREAD_FLAGS: i32 = CLONE_VM | CLONE_FS | CLONE_FILES | CLONE_SIGHAND;
 
-/// The flags that are simulated for a new process. Any other is declined.
+/// The flags that are simulated for a new process. A call with any other flag is declined.
 const PROCESS_FLAGS: i32 = CSIGNAL
     | CLONE_VM
     | CLONE_VFORK
@@ -44,6 +44,7 @@ pub(super) fn clone(
     let has = |flag| flags & flag == flag;
     let table = thread.process.table();
     if has(CLONE_THREAD) {
+        // That a thread needs a stack of its own is a rule of the simulator. Linux's system call does not check it.
         require(has(THREAD_FLAGS) && stack != 0 && !has(CLONE_PIDFD), EINVAL)?;
     }
     table.check_room_for_thread(&thread.process)?;
@@ -74,11 +75,12 @@ pub(super) fn clone(
     if !has(CLONE_VM) || has(CLONE_VFORK) {
         child.inherit_alternate_stack(thread);
     }
-    thread.call.sequel.set(Some(Sequel::Child(child)));
+    // The caller's main loop starts the child after this call.
+    thread.call.follow_up.set(Some(FollowUp::Child(child)));
 
-    // A thread that was alone has the longest time slice, which would keep its child waiting, so the slice ends here.
-    // If the run preempts at sites, all slices are that long. The thread's loop then only yields after this call, so
-    // that the priorities decide whether the child runs first.
+    // A thread that was alone has a very long time slice. End it, so that the child can start. A run that preempts at
+    // breakpoints does not schedule by slices: see `exec::slices`. There the caller yields after this call, and the
+    // priorities decide whether the child runs first.
     if !world::with(|world| world.preemptions.are_at_sites()) {
         thread.cpu.end_slice();
     }
@@ -127,7 +129,8 @@ pub(super) fn arch_prctl(thread: &Thread, operation: i32, address: usize) -> Res
     match operation {
         ARCH_SET_FS => thread.context().set_thread_pointer(thread.memory, address).map_err(|_| EPERM),
         ARCH_GET_FS => thread.write(Ptr::new(address), base),
-        // This is not listed as declined, because the C library probes for shadow stacks.
+        // The C library tests for shadow stacks with this call, which is not worth reporting. So no operation is listed
+        // as declined, not even one that Linux supports, such as `ARCH_SET_GS`.
         _ => Err(EINVAL),
     }
 }

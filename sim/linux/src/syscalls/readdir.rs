@@ -29,7 +29,7 @@ fn dirent(name: &str, found: &Metadata) -> Dirent {
 fn list(thread: &Thread, directory: &Directory) -> Result<Vec<Dirent>> {
     let mut entries = match directory.place()? {
         Place::Disk(dir) => list_on_disk(dir),
-        Place::Over(_, own) => vec![dirent(".", &own), dirent("..", &own)],
+        Place::OffDisk(_, own) => vec![dirent(".", &own), dirent("..", &own)],
     };
 
     let path = directory.path()?;

@@ -35,10 +35,10 @@ fn interval_of(timer: &Timer) -> Itimerval {
 /// Sets an interval timer, and returns its previous setting.
 fn set_interval(thread: &Thread, which: i32, value: Duration, period: Duration) -> Result<Itimerval> {
     let timer = thread.process.interval_timer(which)?;
-    let before = interval_of(&timer.timer);
+    let before = interval_of(&timer.countdown);
     let first = first_expiration(thread, &timer.clock, 0, value);
     // Disarming an interval timer also clears its period.
-    timer.timer.set(first, if value.is_zero() { Duration::ZERO } else { period });
+    timer.countdown.set(first, if value.is_zero() { Duration::ZERO } else { period });
     Ok(before)
 }
 
@@ -50,7 +50,7 @@ pub(super) fn setitimer(thread: &Thread, which: i32, new: Ptr<Itimerval>, old: P
 }
 
 pub(super) fn getitimer(thread: &Thread, which: i32, into: Ptr<Itimerval>) -> Result<()> {
-    thread.write(into, interval_of(&thread.process.interval_timer(which)?.timer))
+    thread.write(into, interval_of(&thread.process.interval_timer(which)?.countdown))
 }
 
 /// alarm(2). Returns the time that was left of the previous alarm, rounded to the nearest second. That is at least 1 if
@@ -94,17 +94,17 @@ pub(super) fn timer_settime(
     let period = period.duration()?;
     let value = value.duration()?;
 
-    let before = setting_of(&timer.timer);
+    let before = setting_of(&timer.countdown);
     thread.process.discard_signal_of_timer(id);
     timer.overrun.set(0);
     let first = first_expiration(thread, &timer.clock, flags, value);
     // Disarming a POSIX timer also clears its period, whereas a timerfd keeps it.
-    timer.timer.set(first, if value.is_zero() { Duration::ZERO } else { period });
+    timer.countdown.set(first, if value.is_zero() { Duration::ZERO } else { period });
     thread.write_optional(old, before)
 }
 
 pub(super) fn timer_gettime(thread: &Thread, id: i32, into: Ptr<Itimerspec>) -> Result<()> {
-    thread.write(into, setting_of(&thread.process.timers.posix(id)?.timer))
+    thread.write(into, setting_of(&thread.process.timers.posix(id)?.countdown))
 }
 
 pub(super) fn timer_delete(thread: &Thread, id: i32) -> Result<()> {

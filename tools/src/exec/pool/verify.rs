@@ -4,6 +4,8 @@
 //! The second process makes the runs of a batch in reverse, with another environment, locale, time zone, working
 //! directory, thread count and address layout. The comparison thus exposes state that leaks between runs or from the
 //! machine.
+//!
+//! A sweep without `--verify` uses [`compare`] too, for a [sample](super::sample) of its runs.
 
 use std::collections::VecDeque;
 
@@ -53,7 +55,8 @@ impl<'a> Pair<'a> {
         // State that leaks between runs shows only if the two sides have made different numbers of earlier runs. For
         // job i of n, the difference is `ahead + n - 1 - 2i`. An extra run on the second side keeps it odd, and thus
         // never zero.
-        if jobs.len() % 2 == (self.ahead + 1) % 2 {
+        let is_difference_even = (self.ahead + jobs.len()) % 2 == 1;
+        if is_difference_even {
             self.second.run(jobs.first()?.run)?;
             self.ahead += 1;
         }
@@ -105,6 +108,7 @@ pub(super) fn compare(
 ) -> RunResult {
     // Two fields of the report legitimately differ, and are set aside during the comparison. Only the first runner
     // measures code coverage, which includes its earlier runs, and the CPU time of the setup is not deterministic.
+    // The second runner reports neither, since it has no coverage and no snapshots.
     let reached_code = one.report_mut().map(|report| std::mem::take(&mut report.reached_code)).unwrap_or_default();
     let setup_cpu = one.report_mut().map(|report| std::mem::take(&mut report.setup_cpu)).unwrap_or_default();
     let is_measured = !reached_code.executables.is_empty();
@@ -116,9 +120,10 @@ pub(super) fn compare(
             RunResult::Ended(without_comparison(one, other))
         }
         (RunResult::Ended(one), RunResult::Ended(other)) => {
-            let how = how(first, second, run, &one, &other);
+            let how = describe_difference(first, second, run, &one, &other);
             RunResult::Differs { how: if is_measured { format!("{how}\n{COVERAGE_HINT}") } else { how }, first: one }
         }
+        // A side without a report decides the result. If both lack one, the first side decides.
         (RunResult::Ended(_), ran) | (ran, _) => ran,
     };
     if let Some(report) = result.report_mut() {
@@ -143,14 +148,22 @@ fn without_comparison(one: Box<Report>, other: Box<Report>) -> Box<Report> {
     cut
 }
 
-/// How two reports of the same run differ, with the first event that does.
-pub(crate) fn how(first: &mut dyn Runner, second: &mut dyn Runner, run: Run, one: &Report, other: &Report) -> String {
-    let how = difference(one, other);
+/// Describes how two reports of the same run differ, and names the first event that differs.
+fn describe_difference(
+    first: &mut dyn Runner,
+    second: &mut dyn Runner,
+    run: Run,
+    one: &Report,
+    other: &Report,
+) -> String {
+    let how = summarize_difference(one, other);
     // A run that ends its process cannot be recorded.
     if death::is_death(one) || death::is_death(other) {
         return how;
     }
+    // The error says why the event is unknown, so either result is a text for the user.
     let event = first_event(first, second, run).unwrap_or_else(|why| why);
+    // Only programs read files of the host.
     let has_programs = !one.host_files.is_empty();
     if has_programs { format!("{how}\n{event}\n{RDRAND_HINT}") } else { format!("{how}\n{event}") }
 }
@@ -158,7 +171,7 @@ pub(crate) fn how(first: &mut dyn Runner, second: &mut dyn Runner, run: Run, one
 /// Whether two reports of a run agree. The report of a worker that died has no digest, so two such reports are compared
 /// by signature.
 pub(crate) fn is_same(one: &Report, other: &Report) -> bool {
-    one == other || death::is_death(one) && death::is_death(other) && signature(one) == signature(other)
+    one == other || (death::is_death(one) && death::is_death(other) && signature(one) == signature(other))
 }
 
 fn signature(report: &Report) -> &str {
@@ -166,7 +179,7 @@ fn signature(report: &Report) -> &str {
 }
 
 /// Describes the most informative difference between two reports of the same seed.
-fn difference(one: &Report, other: &Report) -> String {
+fn summarize_difference(one: &Report, other: &Report) -> String {
     if death::is_death(one) || death::is_death(other) {
         return format!("the outcome differs: {}, then {}", signature(one), signature(other));
     }

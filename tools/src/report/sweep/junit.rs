@@ -1,8 +1,11 @@
 //! The summary as a JUnit report for CI. A system is a test suite, and a scenario is a test case.
 //!
-//! The report has a failure or an error if and only if the exit code is not 0. An inconclusive scenario is an error,
-//! so that a slow host does not look like a bug. What belongs to no scenario is in the suite `dst`: a case for each
-//! planted bug that must be found, and the case `sweep` if the sweep is incomplete or broken.
+//! JUnit's *failure* is used for bugs, and its *error* for inconclusive results and problems of the harness, so that a
+//! slow host does not look like a bug. The report has either of the two if and only if the exit code is not 0.
+//!
+//! The suite `dst` has the cases that belong to no scenario. The case `sweep` is there if the sweep is incomplete or
+//! broken. Each planted bug that must be found has a case if the sweep is conclusive and has found no other problem
+//! than a drift.
 
 use std::time::Duration;
 
@@ -39,20 +42,24 @@ const ATTACHMENT: &str = "[[ATTACHMENT|";
 /// If the report cannot be serialized.
 pub(super) fn report(summary: &Summary) -> Result<String> {
     let mut cases: Vec<(&str, TestCase)> =
-        summary.scenarios.iter().map(|row| (row.system.as_str(), scenario(row, summary))).collect();
+        summary.scenarios.iter().map(|row| (row.system.as_str(), scenario_case(row, summary))).collect();
     cases.sort_by_key(|(system, _)| *system);
     let verdict = summary.verdict();
+    // Any other verdict takes precedence over `NotFound`. A planted bug that is missing then does not count.
     if matches!(verdict, SweepVerdict::Pass | SweepVerdict::NotFound | SweepVerdict::Drifted) {
-        cases.extend(summary.sought().iter().map(|search| (OWN_SUITE, planted(search))));
+        cases.extend(summary.sought().iter().map(|search| (OWN_SUITE, planted_case(search))));
     }
 
     // The case `sweep` reports a problem that no other case shows, so that the report agrees with the exit code.
     let has_failed_case = cases.iter().any(|(_, case)| matches!(case.status, TestCaseStatus::NonSuccess { .. }));
-    if verdict.exit() != Exit::Passed && (!has_failed_case || summary.is_cut() || !summary.errors.is_empty()) {
+    let is_cut_or_broken = summary.is_cut() || !summary.errors.is_empty();
+    let has_unreported_problem = !has_failed_case || is_cut_or_broken;
+    if verdict.exit() != Exit::Passed && has_unreported_problem {
         let harness = summary.harness.iter().map(|harness| run_error(&harness.error));
         let lines = [summary.conclusion()].into_iter().chain(summary.unfinished.clone()).chain(summary.errors.clone());
+        // A bug has a case of its own, so this case only adds that the sweep was cut.
         let verdict = if verdict.exit() == Exit::BugFound { SweepVerdict::Incomplete } else { verdict };
-        cases.push((OWN_SUITE, sweep(verdict, &lines.chain(harness).collect::<Vec<_>>().join("\n"))));
+        cases.push((OWN_SUITE, sweep_case(verdict, &lines.chain(harness).collect::<Vec<_>>().join("\n"))));
     }
     xml("dst sweep", cases, Duration::try_from_secs_f64(summary.wall_seconds).unwrap_or_default())
 }
@@ -63,7 +70,7 @@ pub(super) fn report(summary: &Summary) -> Result<String> {
 ///
 /// If the report cannot be serialized.
 pub(super) fn notice(verdict: SweepVerdict, why: &str) -> Result<String> {
-    xml("dst sweep", vec![(OWN_SUITE, sweep(verdict, why))], Duration::ZERO)
+    xml("dst sweep", vec![(OWN_SUITE, sweep_case(verdict, why))], Duration::ZERO)
 }
 
 /// Serializes a report. Each case comes with the name of its suite, and the cases of one suite must be adjacent.
@@ -86,22 +93,22 @@ pub(crate) fn xml(title: &str, cases: Vec<(&str, TestCase)>, time: Duration) -> 
     Ok(xml.replacen(&format!(r#" skipped="{}""#, report.skipped), "", 1))
 }
 
-fn sweep(verdict: SweepVerdict, why: &str) -> TestCase {
-    let kind = match verdict {
+fn sweep_case(verdict: SweepVerdict, why: &str) -> TestCase {
+    let type_name = match verdict {
         SweepVerdict::BadInput => "bad-input",
         SweepVerdict::HarnessFailed => "harness",
         _ => "incomplete",
     };
-    TestCase::new("sweep", failed(NonSuccessKind::Error, kind, verdict.title(), why))
+    TestCase::new("sweep", non_success(NonSuccessKind::Error, type_name, verdict.title(), why))
 }
 
-fn planted(search: &Search) -> TestCase {
+fn planted_case(search: &Search) -> TestCase {
     let hit = search.first.as_ref().map(|hit| format!("{}\n  {}", text::signature(&hit.signature), hit.replay));
     let hit = hit.unwrap_or_else(|| "no run showed it".to_owned());
     let status = if search.found {
         TestCaseStatus::success()
     } else {
-        failed(NonSuccessKind::Failure, "not-found", "none of the checks that it should break detected it", &hit)
+        non_success(NonSuccessKind::Failure, "not-found", "none of the checks that it should break detected it", &hit)
     };
     let mut case = TestCase::new(clean(&format!("planted {}", search.name)), status);
     case.set_system_out(clean(&hit));
@@ -109,7 +116,7 @@ fn planted(search: &Search) -> TestCase {
 }
 
 /// The test case of a scenario. Its output has the counts of its runs, and links to the files of its failures.
-fn scenario(row: &ScenarioRow, summary: &Summary) -> TestCase {
+fn scenario_case(row: &ScenarioRow, summary: &Summary) -> TestCase {
     let failures: Vec<&Failure> =
         summary.failures.iter().filter(|failure| failure.scenarios.contains_key(&row.path)).collect();
     let mut out = row.counts.line();
@@ -129,8 +136,8 @@ fn scenario(row: &ScenarioRow, summary: &Summary) -> TestCase {
     case
 }
 
-/// The status of a scenario's test case. The most serious problem determines it, and the description lists the others
-/// too.
+/// The status of a scenario's test case. The most serious problem determines it, and the description lists all errors,
+/// unmet expectations and failures. Mostly vacuous runs or a drift are described only if there is none of those.
 fn scenario_status(row: &ScenarioRow, failures: &[&Failure], summary: &Summary) -> TestCaseStatus {
     let unmet: Vec<&Unmet> = summary.unmet.iter().filter(|unmet| unmet.scenario == row.path).collect();
     let invalid = summary.bad_scenario.as_ref().filter(|invalid| invalid.scenario == row.path);
@@ -139,7 +146,7 @@ fn scenario_status(row: &ScenarioRow, failures: &[&Failure], summary: &Summary) 
     let errors = summary.harness.iter().map(|harness| &harness.error).filter(|error| error.scenario == row.path);
     let mut texts: Vec<String> = invalid.into_iter().chain(errors).map(run_error).collect();
     texts.extend(unmet.iter().map(|unmet| format!("{}\n  {}\n", unmet.explanation, unmet.replay)));
-    texts.extend(shown.iter().map(|failure| bug(failure, row, summary)));
+    texts.extend(shown.iter().map(|failure| describe_bug(failure, row, summary)));
     if failures.len() > shown.len() {
         texts.push(format!("and {} more\n", failures.len() - shown.len()));
     }
@@ -151,10 +158,10 @@ fn scenario_status(row: &ScenarioRow, failures: &[&Failure], summary: &Summary) 
 
     if let Some(invalid) = invalid {
         let message = format!("the scenario is invalid with seed {}, and the sweep ended there", invalid.seed);
-        failed(NonSuccessKind::Error, "bad-scenario", &message, &texts)
+        non_success(NonSuccessKind::Error, "bad-scenario", &message, &texts)
     } else if row.harness_failures > 0 {
         let what = count(row.harness_failures, "run");
-        failed(NonSuccessKind::Error, "harness", &format!("the harness failed in {what}"), &texts)
+        non_success(NonSuccessKind::Error, "harness", &format!("the harness failed in {what}"), &texts)
     } else if let Some(first) = signatures.first() {
         let message = match signatures.len() {
             1 => first.clone(),
@@ -162,12 +169,19 @@ fn scenario_status(row: &ScenarioRow, failures: &[&Failure], summary: &Summary) 
         };
         let is_inconclusive = failures.iter().all(|failure| failure.kind.is_inconclusive())
             && unmet.iter().all(|unmet| unmet.is_inconclusive);
-        failed(if is_inconclusive { NonSuccessKind::Error } else { NonSuccessKind::Failure }, first, &message, &texts)
-    } else if let Some(vacuous) = row.vacuous.as_ref().filter(|_| row.is_mostly_vacuous) {
+        non_success(
+            if is_inconclusive { NonSuccessKind::Error } else { NonSuccessKind::Failure },
+            first,
+            &message,
+            &texts,
+        )
+    } else if row.is_mostly_vacuous
+        && let Some(vacuous) = &row.vacuous
+    {
         let text = format!("seed {}: {}\n  {}\n", vacuous.seed, vacuous.explanation, vacuous.replay);
-        failed(NonSuccessKind::Error, &vacuous.signature, &vacuous.share_of(row.counts.runs), &text)
+        non_success(NonSuccessKind::Error, &vacuous.signature, &vacuous.share_of(row.counts.runs), &text)
     } else if let Some(drift) = summary.drifted.iter().find(|drift| drift.scenario == row.path) {
-        failed(NonSuccessKind::Failure, "drifted", &drift.explanation(), &drift.refresh_line())
+        non_success(NonSuccessKind::Failure, "drifted", &drift.explanation(), &drift.refresh_line())
     } else if row.counts.runs == 0 {
         let mut status = TestCaseStatus::skipped();
         status.set_message("this scenario was not run");
@@ -177,9 +191,11 @@ fn scenario_status(row: &ScenarioRow, failures: &[&Failure], summary: &Summary) 
     }
 }
 
-pub(crate) fn failed(kind: NonSuccessKind, what: &str, message: &str, description: &str) -> TestCaseStatus {
+/// The status of a failure or an error. `type_name` and `message` become the attributes `type` and `message` of its
+/// element, and `description` becomes the text.
+pub(crate) fn non_success(kind: NonSuccessKind, type_name: &str, message: &str, description: &str) -> TestCaseStatus {
     let mut status = TestCaseStatus::non_success(kind);
-    status.set_type(clean(what)).set_message(clean(message)).set_description(clean(description));
+    status.set_type(clean(type_name)).set_message(clean(message)).set_description(clean(description));
     status
 }
 
@@ -193,7 +209,7 @@ fn run_error(RunError { seed, what, replay, .. }: &RunError) -> String {
     format!("seed {seed}:\n{}  {replay}\n", text::indented(&text::clipped(text::EXCERPT_BYTES, what)))
 }
 
-fn bug(failure: &Failure, row: &ScenarioRow, summary: &Summary) -> String {
+fn describe_bug(failure: &Failure, row: &ScenarioRow, summary: &Summary) -> String {
     let Failure { scenario, seed, .. } = failure;
     let here = failure.scenarios.get(&row.path).copied().unwrap_or_default();
     let elsewhere = match failure.count - here {

@@ -162,10 +162,10 @@ pub(crate) fn junit(all: &[Results], error: Option<&anyhow::Error>) -> Result<St
             TestStatus::Passed => TestCaseStatus::success(),
             TestStatus::Ignored => skipped("ignored"),
             TestStatus::NoHarness => skipped(NO_HARNESS),
-            TestStatus::Unknown(why) => junit::failed(NonSuccessKind::Error, "unknown", why, ""),
+            TestStatus::Unknown(why) => junit::non_success(NonSuccessKind::Error, "unknown", why, ""),
             TestStatus::Failed(it) => {
                 let signature = &failure_of(&it.report).signature;
-                junit::failed(NonSuccessKind::Failure, signature, &share(test, it), &describe(test, it))
+                junit::non_success(NonSuccessKind::Failure, signature, &share(test, it), &describe(test, it))
             }
         };
         let mut case = TestCase::new(junit::clean(&test.name), status);
@@ -175,7 +175,7 @@ pub(crate) fn junit(all: &[Results], error: Option<&anyhow::Error>) -> Result<St
         case.set_time(test.took).clone()
     };
     let cases = all.iter().flat_map(|results| results.tests.iter().map(|test| (&*results.target, case(test))));
-    let error = error.map(|error| junit::failed(NonSuccessKind::Error, "incomplete", &format!("{error:#}"), ""));
+    let error = error.map(|error| junit::non_success(NonSuccessKind::Error, "incomplete", &format!("{error:#}"), ""));
     let cases = cases.chain(error.map(|status| ("dst", TestCase::new("test", status))));
     junit::xml("dst test", cases.collect(), all.iter().map(Results::took).sum())
 }

@@ -1,4 +1,7 @@
 //! Submits the shards that have not ended to a cluster, and adds up their results.
+//!
+//! The shards run copies of this host's programs. These copies are the sweep's [snapshot](crate::catalog::snapshot),
+//! which has nothing to do with the snapshots that a worker makes by forking.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -79,15 +82,16 @@ pub(super) fn check_size(definition: &Definition) -> Result<()> {
 }
 
 impl JobOptions {
-    /// The job for the shards that have not ended.
+    /// Prepares the directory, and returns the job file for the shards that have not ended.
     ///
     /// # Errors
     ///
     /// If the directory cannot be prepared, or no shard is left.
-    pub(super) fn file(&self, programs: &Programs<'_>) -> Result<JobFile> {
+    pub(super) fn prepare_file(&self, programs: &Programs<'_>) -> Result<JobFile> {
         let directory = programs.directory;
         Snapshot::open(&directory.path)?.check_originals()?;
-        let shards = unfinished(directory)?;
+        let shards = prepare_unfinished_shards(directory)?;
+        // The console replaces `cargo dst` by the command that starts this program: see `text::with_dst`.
         let merge_command = format!("cargo dst merge {}", directory.quoted());
         if shards.is_empty() {
             let help = format!("for the summary: {merge_command}");
@@ -113,29 +117,32 @@ impl JobOptions {
                 return Ok(summary);
             }
 
-            // If a shard has stopped because the snapshot lacks a file, the job is submitted again. Each round copies
-            // at least one more of the files that the snapshot lists, so the loop ends.
+            // A shard stops if it needs a file that was not copied, and leaves a note. The next round copies that file,
+            // and submits the shard again. Each round adds a file, and there are finitely many, so the loop ends.
             let snapshot = Snapshot::open(&directory.path)?;
-            let missed = directory.missed().into_iter().find(|missed| !snapshot.has(&missed.file));
-            let Some(missed) = missed.filter(|_| !summary.unfinished_shards.is_empty()) else {
+            let missed = directory.missed().into_iter().find(|missed| !snapshot.has_copy(&missed.file));
+            if let Some(missed) = missed
+                && !summary.unfinished_shards.is_empty()
+            {
+                batch.observer.say(&format!("a shard also needs `{}`\n", missed.file.display()));
+            } else {
                 programs.confirm(&mut summary);
                 return Ok(summary);
-            };
-            batch.observer.say(&format!("a shard also needs `{}`\n", missed.file.display()));
+            }
         }
     }
 
     /// Submits one job, and waits for it.
     fn run_once(&self, programs: &Programs<'_>, listener: &dyn Listener) -> Result<Summary> {
         let Programs { directory, batch, .. } = *programs;
-        let shards = unfinished(directory)?;
+        let shards = prepare_unfinished_shards(directory)?;
         if shards.is_empty() {
             batch.observer.say(&format!("results in {}: all shards have already finished\n", directory.quoted()));
             return directory.merge();
         }
 
         let shipped = programs.ship();
-        // An interruption also ends the trial runs, and the resulting error is not worth reporting.
+        // `ship` makes trial runs. Ctrl-C makes them fail, so check for it before reporting their error.
         if batch.stop.is_interrupted() {
             return Ok(Summary { interrupted: true, ..directory.merge()? });
         }
@@ -177,9 +184,9 @@ impl JobOptions {
     }
 }
 
-/// The shards that have not ended. A damaged file is removed, because `peek` reads only its start, which may still
-/// look like a result.
-fn unfinished(directory: &SweepDirectory) -> Result<Vec<u64>> {
+/// Returns the shards that have not ended, and deletes any damaged result file. While the job runs, only the beginning
+/// of such a file is read, which may be intact and could be mistaken for a result.
+fn prepare_unfinished_shards(directory: &SweepDirectory) -> Result<Vec<u64>> {
     let mut shards = Vec::new();
     for index in 1..=directory.definition.request.shards {
         match directory.load(index)? {

@@ -142,7 +142,7 @@ impl<'a> Sweep<'a> {
         let Place::Cluster(job) = &self.options.place else {
             return Err(BadInput::error("a sweep on this host has no job file", "add --on"));
         };
-        job.file(&Programs { directory: &self.directory_in(&job.results)?, subjects: &self.subjects, batch })
+        job.prepare_file(&Programs { directory: &self.directory_in(&job.results)?, subjects: &self.subjects, batch })
     }
 
     fn directory_in(&self, results: &Path) -> Result<SweepDirectory> {

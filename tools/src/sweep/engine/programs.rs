@@ -110,7 +110,7 @@ impl Programs<'_> {
     fn add_missed(&self, snapshot: &mut Snapshot) -> Result<()> {
         self.batch.with_runner(&self.tasks(), |runner| {
             for missed in self.directory.missed() {
-                if snapshot.has(&missed.file) {
+                if snapshot.has_copy(&missed.file) {
                     continue;
                 }
                 let run = Run { scenario: missed.scenario, seed: missed.seed };
@@ -119,7 +119,7 @@ impl Programs<'_> {
                     snapshot.add_run(&report);
                 }
                 snapshot.add_file(&missed.file);
-                if !snapshot.has(&missed.file) {
+                if !snapshot.has_copy(&missed.file) {
                     let title = format!("{} needs `{}`, which cannot be read", self.name(run), missed.file.display());
                     return Err(BadInput::error(title, "make it readable on this host"));
                 }

@@ -74,8 +74,8 @@ impl SweepDirectory {
             planted: request.planted.clone(),
             canaries: summary.canaries.iter().map(|search| (search.name.clone(), search.found)).collect(),
             systems: systems(summary),
-            never: summary.never.iter().map(|probe| (probe.name.clone(), probe.at.clone())).collect(),
-            held: summary.sometimes.keys().map(|name| short_hash(name)).collect(),
+            missed_probes: summary.never.iter().map(|probe| (probe.name.clone(), probe.at.clone())).collect(),
+            held_probes: summary.sometimes.keys().map(|name| short_hash(name)).collect(),
         })
     }
 }
@@ -90,7 +90,7 @@ fn systems(summary: &Summary) -> BTreeMap<String, System> {
     for (name, system) in &mut systems {
         system.metrics = metrics(&summary.systems[name].metrics);
         let later = summary.only_later.iter().filter(|later| later.system == *name);
-        system.only_later = later.map(|later| record::key(&later.signature)).collect();
+        system.secondary_violations = later.map(|later| record::key(&later.signature)).collect();
     }
 
     // Several failures may share a signature. The first one provides the replay command and the explanation, so the

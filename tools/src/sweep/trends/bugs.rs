@@ -204,7 +204,7 @@ impl<'a> Track<'a> {
                 // this failure, or if it has occurred only after other failures.
                 let is_hidden = sweep.missed_canaries().next().is_some()
                     || scenario.accepted.iter().any(|name| seedbed::Failure::signature_matches(signature, name))
-                    || system.only_later.iter().any(|later| later == signature);
+                    || system.secondary_violations.iter().any(|later| later == signature);
                 let blind = if is_hidden && failed == 0 { scenario.runs } else { scenario.failed - failed };
                 let first = scenario.frozen_seed.unwrap_or(sweep.first_seed).min(u64::MAX - scenario.runs);
                 let sample = Sample { seeds: first..first + scenario.runs, failed, blind };

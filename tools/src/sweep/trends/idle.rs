@@ -84,7 +84,8 @@ pub(crate) fn scenarios(commits: &[Commit]) -> Vec<Idle> {
 
 /// The probes of the last commit that held in no sweep of any commit, each with its file and line.
 pub(crate) fn probes(commits: &[Commit]) -> BTreeMap<String, String> {
-    let held = |hash| commits.iter().flat_map(|commit| &commit.sweeps).any(|sweep| sweep.held.contains(&hash));
-    let never: BTreeSet<_> = commits.last().iter().flat_map(|last| &last.sweeps).flat_map(|it| &it.never).collect();
+    let held = |hash| commits.iter().flat_map(|commit| &commit.sweeps).any(|sweep| sweep.held_probes.contains(&hash));
+    let never: BTreeSet<_> =
+        commits.last().iter().flat_map(|last| &last.sweeps).flat_map(|it| &it.missed_probes).collect();
     never.into_iter().filter(|(name, _)| !held(short_hash(name))).map(|(name, at)| (name.clone(), at.clone())).collect()
 }

@@ -24,7 +24,7 @@ pub(crate) struct Record {
     /// The name of the sweep.
     pub sweep: String,
     pub revision: Revision,
-    /// A hash of the program, which tells builds apart if the commit does not.
+    /// A hash of the `dst` executable, which tells builds apart if the commit does not.
     pub executable: String,
     /// When the sweep began, in milliseconds since 1970.
     pub began_ms: u64,
@@ -43,21 +43,24 @@ pub(crate) struct Record {
     pub canaries: BTreeMap<String, bool>,
     pub systems: BTreeMap<String, System>,
     /// The probes that never held, each with its file and line.
-    pub never: BTreeMap<String, String>,
+    #[serde(rename = "never")]
+    pub missed_probes: BTreeMap<String, String>,
     /// The [`short_hash`] of each probe that held.
-    pub held: BTreeSet<u32>,
+    #[serde(rename = "held")]
+    pub held_probes: BTreeSet<u32>,
 }
 
 /// One system in one sweep.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct System {
     pub metrics: Metrics,
-    /// The scenarios that had a run, by path.
+    /// The scenarios in which at least one run tested something, keyed by their paths.
     pub scenarios: BTreeMap<String, Scenario>,
-    /// The bugs, by the [`key`] of their signature.
+    /// The bugs that the sweep found, each under the [`key`] of its signature.
     pub bugs: BTreeMap<String, Sighting>,
     /// The keys of the violations that came only after another one of the same run.
-    pub only_later: Vec<String>,
+    #[serde(rename = "only_later")]
+    pub secondary_violations: Vec<String>,
 }
 
 /// One number for each metric, if it was measured.
@@ -76,10 +79,12 @@ pub(crate) struct Metrics {
 pub(crate) struct Scenario {
     /// A hash of its text.
     pub hash: u32,
+    /// The number of runs that tested something. Vacuous runs are left out.
     pub runs: u64,
-    /// The runs that did not pass.
+    /// The number of these runs that did not pass.
     #[serde(default, skip_serializing_if = "is_default")]
     pub failed: u64,
+    /// The number of distinct coverage situations that its runs reached.
     pub situations: u32,
     /// Whether it reached nothing that other scenarios did not, and more seeds were not expected to reach more. None if
     /// the sweep cannot tell.
@@ -104,7 +109,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 /// One bug in one sweep.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Sighting {
-    /// The number of runs with the bug in each scenario.
+    /// For each scenario, the number of runs that showed the bug.
     pub scenarios: BTreeMap<String, u64>,
     /// The command that replays its shortest run, if that run repeats.
     pub replay: Option<String>,
@@ -178,7 +183,9 @@ impl System {
         let is_possible = |(path, runs): (&String, &u64)| {
             self.scenarios.get(path).is_some_and(|scenario| (1..=scenario.failed).contains(runs))
         };
-        self.scenarios.values().all(|scenario| (scenario.failed.max(1)..=MAX_RUNS).contains(&scenario.runs))
+        let is_consistent =
+            |scenario: &Scenario| (1..=MAX_RUNS).contains(&scenario.runs) && scenario.failed <= scenario.runs;
+        self.scenarios.values().all(is_consistent)
             && self.bugs.values().all(|bug| !bug.scenarios.is_empty() && bug.scenarios.iter().all(is_possible))
     }
 }

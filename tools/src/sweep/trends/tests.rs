@@ -27,8 +27,8 @@ fn sweep(commit: u64, seeds: Range<u64>, failed: u64) -> Record {
         planted: Vec::new(),
         canaries: BTreeMap::new(),
         systems: [("kv".to_owned(), system)].into(),
-        never: BTreeMap::new(),
-        held: [].into(),
+        missed_probes: BTreeMap::new(),
+        held_probes: [].into(),
     }
 }
 
@@ -101,7 +101,7 @@ fn runs_that_could_not_show_the_bug_are_no_evidence() {
     assert_eq!(of(|it| scenario(it).accepted.push("other".to_owned())), (0, None));
     assert_eq!(of(|it| scenario(it).accepted.push("st*".to_owned())), hidden);
     assert_eq!(of(|it| scenario(it).accepted.push("stale".to_owned())), hidden);
-    assert_eq!(of(|it| system(it).only_later.push("stale".to_owned())), hidden);
+    assert_eq!(of(|it| system(it).secondary_violations.push("stale".to_owned())), hidden);
     assert_eq!(of(|it| it.canaries.extend([("planted".to_owned(), false)])), hidden);
     assert_eq!(of(|it| scenario(it).failed = 2000), hidden);
     assert_eq!(of(|it| scenario(it).failed = 500), (400, None));
@@ -159,8 +159,9 @@ fn a_scenario_is_idle_only_if_it_was_in_every_sweep() {
 
 #[test]
 fn a_probe_is_idle_only_if_it_held_in_no_sweep() {
-    let first = with(sweep(1, 0..9, 0), |it| it.held = [short_hash("rare")].into());
-    let second = with(sweep(2, 0..9, 0), |it| it.never = ["rare", "dead"].map(|it| (it.into(), String::new())).into());
+    let first = with(sweep(1, 0..9, 0), |it| it.held_probes = [short_hash("rare")].into());
+    let second =
+        with(sweep(2, 0..9, 0), |it| it.missed_probes = ["rare", "dead"].map(|it| (it.into(), String::new())).into());
     assert_eq!(Vec::from_iter(trends(&[first, second]).idle_probes.into_keys()), ["dead"]);
 }
 

@@ -1,5 +1,7 @@
 //! The generated files of `/dev`, `/etc`, `/proc` and `/sys`. They describe the node, and are the same on every host.
 //!
+//! Paths here are [normalized](super), so they have no leading `/`.
+//!
 //! | file | contents |
 //! |---|---|
 //! | `etc` | the users, the hosts and the other databases of the C library |
@@ -26,6 +28,7 @@ use crate::process::Thread;
 pub(crate) use process::Setting;
 pub(super) use process::owner_of;
 
+/// This path is not normalized, because it is compared with the argument of a call.
 pub(super) const OWN_EXECUTABLE: &str = "/proc/self/exe";
 
 const SHARED_MEMORY: &str = "dev/shm";
@@ -33,13 +36,16 @@ const SHARED_MEMORY: &str = "dev/shm";
 /// The path of a file, and the function that generates its text for the thread that reads it.
 type Generated = (&'static str, fn(&Thread) -> String);
 
+/// The path of the device for assertions, without its leading `/`.
+const ASSERTIONS: &str = assertions::PATH.split_at(1).1;
+
 const DEVICES: [(&str, Device); 6] = [
     ("dev/null", Device::Null),
     ("dev/zero", Device::Zero),
     ("dev/full", Device::Full),
     ("dev/random", Device::Random),
     ("dev/urandom", Device::Urandom),
-    (assertions::PATH.split_at(1).1, Device::Assertions),
+    (ASSERTIONS, Device::Assertions),
 ];
 
 /// The links with their targets.
@@ -56,7 +62,8 @@ const LINKS: [Generated; 7] = [
 /// Optional files that glibc, Rust's std, Go and Bash look for at each start. Their absence is not worth reporting.
 const PROBED: [&str; 4] = ["sys/fs/cgroup", "dev/log", "dev/tty", "sys/kernel/mm/transparent_hugepage/hpage_pmd_size"];
 
-/// Whether a path is in `/dev`, `/proc` or `/sys`, where only generated files exist.
+/// Whether a path is in `/dev`, `/proc` or `/sys`. These have only generated files, and in `/dev/shm` the files that
+/// programs create there.
 pub(super) fn is_kernel_path(path: &str) -> bool {
     ["dev", "proc", "sys"].iter().any(|top| below(path, top).is_some())
 }
@@ -65,8 +72,8 @@ fn files() -> impl Iterator<Item = &'static Generated> {
     etc::FILES.iter().chain(system::FILES).chain(net::FILES)
 }
 
-/// Whether this module decides what is at a path, which includes that nothing is there.
-pub(super) fn has(thread: &Thread, path: &str) -> bool {
+/// Whether this module is responsible for a path, even if its answer is `ENOENT`.
+pub(super) fn is_responsible_for(thread: &Thread, path: &str) -> bool {
     // A root directory has its own description of the distribution.
     if path == etc::OS_RELEASE && thread.process.program().root_directory.is_some() {
         return false;
@@ -93,11 +100,13 @@ fn text_at(thread: &Thread, path: &str) -> Option<String> {
     fixed.or_else(|| process::text_at(thread, path))
 }
 
+/// Resolves a path. Returns `None` if this module is not responsible for it, and `Some(Err(_))` if it is, but nothing
+/// exists there.
 pub(super) fn look_up(thread: &Thread, path: &str) -> Option<Result<Resolved>> {
-    if !has(thread, path) {
+    if !is_responsible_for(thread, path) {
         return None;
     }
-    let directory = |status| Resolved::Directory(Directory::over_disk(path.to_owned(), status));
+    let directory = |status| Resolved::Directory(Directory::off_disk(path.to_owned(), status));
     let resolved = if let Some(text) = text_at(thread, path) {
         Resolved::File(ReadOnly::generated(path, text))
     } else if let Some((_, device)) = DEVICES.iter().find(|(device, _)| *device == path) {
@@ -107,6 +116,7 @@ pub(super) fn look_up(thread: &Thread, path: &str) -> Option<Result<Resolved>> {
     } else if let Some(target) = link_at(thread, path) {
         Resolved::Link { path: path.to_owned(), target }
     } else if !names(thread, path).is_empty() {
+        // A directory exists if something is in it.
         directory(metadata::at_path(path, libc::S_IFDIR | 0o555, 0, 0))
     } else {
         return Some(Err(missing(thread, path)));
@@ -132,6 +142,7 @@ fn missing(thread: &Thread, path: &str) -> seedbed_core::base::Errno {
     decline(format_args!("/{path}"), ENOENT)
 }
 
+/// The entries of a directory, unsorted and possibly with duplicates.
 pub(super) fn names(thread: &Thread, directory: &str) -> Vec<String> {
     if let Some(directory) = below(directory, SHARED_MEMORY) {
         return Tmpfs::of_node().names(directory);

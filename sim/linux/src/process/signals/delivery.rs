@@ -134,7 +134,7 @@ impl Thread {
 
         // A code of at most 0 marks a signal from user space (Linux's `SI_FROMUSER`). If another process has sent it,
         // not even `SIGABRT` is a crash of this one. The simulator's own signals come from init.
-        let sender = info.source[0] as i32;
+        let sender = info.sender();
         let is_from_other_process = info.code <= 0 && sender != self.process.id && sender != INIT;
         let terminated = || Box::new(FatalSignal { is_crash: false, ..self.fatal(signal, 0) });
         match action.handler {

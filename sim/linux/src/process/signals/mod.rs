@@ -100,7 +100,7 @@ impl Process {
     /// requires.
     pub(crate) fn set_action(&self, signal: i32, action: Action) {
         if self.signals.is_ignored(signal) {
-            self.timers.resume(signal);
+            self.timers.rearm_ignored(signal);
         }
         self.signals.actions.borrow_mut().insert(signal, Action { mask: action.mask & !UNBLOCKABLE, ..action });
         if self.signals.is_ignored(signal) {
@@ -115,7 +115,7 @@ impl Process {
 
     /// Drops the pending signal of a POSIX timer that is set again or deleted, as Linux does since 6.13.
     pub(crate) fn discard_signal_of_timer(&self, id: i32) {
-        self.discard_signals(&|info| info.code == libc::SI_TIMER && info.source[0] == id as u32);
+        self.discard_signals(&|info| info.timer_id() == Some(id));
     }
 
     /// Whether a signal is ending the process, so that its threads must not do anything more.
@@ -305,7 +305,7 @@ impl Thread {
             self.signals.is_chosen.set(false);
         }
         if let Some(info) = &mut info {
-            self.process.timers.note_taken(info);
+            self.process.timers.rearm_for_dequeued(info);
         }
         info
     }

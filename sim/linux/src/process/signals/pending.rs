@@ -28,7 +28,7 @@ impl Pending {
     /// Queues a signal. A standard signal is pending only once, and so is that of each timer.
     pub(super) fn add(&self, info: SigInfo) {
         let mut queue = self.queue.borrow_mut();
-        let is_same_timer = |queued: &SigInfo| queued.code == SI_TIMER && queued.source[0] == info.source[0];
+        let is_same_timer = |queued: &SigInfo| queued.timer_id() == info.timer_id();
         let is_pending = match info.code {
             SI_TIMER => queue.iter().any(is_same_timer),
             _ => info.signal < SIGRTMIN && self.set() & set_of(info.signal) != 0,

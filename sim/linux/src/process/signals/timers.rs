@@ -1,7 +1,8 @@
 //! The timers that send signals: those of setitimer(2) and of timer_create(2).
 //!
-//! As on Linux, a periodic timer is armed again only when its signal is taken. So one whose signal is blocked or
-//! ignored costs nothing.
+//! A periodic timer is armed again only when its signal is dequeued. So a timer whose signal is blocked or ignored
+//! costs nothing. Linux does the same for `ITIMER_REAL` and for POSIX timers, but it reloads `ITIMER_VIRTUAL` and
+//! `ITIMER_PROF` as soon as they expire.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -23,11 +24,18 @@ enum TimerId {
 }
 
 pub(crate) struct SignalTimer {
-    pub timer: Timer,
+    pub countdown: Timer,
     pub clock: Clock,
     signal: i32,
     /// The expirations that came while its last signal was pending.
     pub overrun: Cell<u32>,
+}
+
+impl SignalTimer {
+    /// Lets the timer fire again, by resetting its count of expirations. Returns that count.
+    fn rearm(&self) -> u64 {
+        self.countdown.expirations.take()
+    }
 }
 
 /// The timers of a process.
@@ -39,8 +47,8 @@ pub(crate) struct Timers {
 }
 
 impl Timers {
-    fn add(&self, id: TimerId, clock: Clock, signal: i32, timer: Timer) -> Rc<SignalTimer> {
-        let timer = Rc::new(SignalTimer { timer, clock, signal, overrun: Cell::new(0) });
+    fn add(&self, id: TimerId, clock: Clock, signal: i32, countdown: Timer) -> Rc<SignalTimer> {
+        let timer = Rc::new(SignalTimer { countdown, clock, signal, overrun: Cell::new(0) });
         self.all.borrow_mut().insert(id, timer.clone());
         timer
     }
@@ -57,35 +65,35 @@ impl Timers {
         self.all.take();
     }
 
-    /// Whether one of them will expire even if no thread runs.
+    /// Whether any timer will expire even if no thread runs.
     pub(crate) fn any_is_running(&self) -> bool {
-        self.all.borrow().values().any(|timer| timer.timer.is_running())
+        self.all.borrow().values().any(|timer| timer.countdown.is_running())
     }
 
-    /// Arms the timer of a signal that has been taken, and completes the signal with the timer's overrun.
-    pub(super) fn note_taken(&self, info: &mut SigInfo) {
-        let id = match (info.code, info.signal) {
-            (libc::SI_TIMER, _) => TimerId::Posix(info.source[0] as i32),
+    /// Lets the timer of a signal that has just been dequeued fire again, and stores the timer's overrun in the signal.
+    pub(super) fn rearm_for_dequeued(&self, info: &mut SigInfo) {
+        let id = match (info.timer_id(), info.signal) {
+            (Some(id), _) => TimerId::Posix(id),
             (_, libc::SIGALRM) => TimerId::Interval(ITIMER_REAL),
             (_, libc::SIGVTALRM) => TimerId::Interval(ITIMER_VIRTUAL),
             (_, libc::SIGPROF) => TimerId::Interval(ITIMER_PROF),
             _ => return,
         };
         let all = self.all.borrow();
-        let Some(timer) = all.get(&id).filter(|timer| timer.timer.has_fired()) else { return };
+        let Some(timer) = all.get(&id).filter(|timer| timer.countdown.has_fired()) else { return };
+        let expirations = timer.rearm();
         // The signal itself stands for the first expiration. The overrun is capped at `DELAYTIMER_MAX`: see
         // timer_getoverrun(2).
-        let expirations = timer.timer.expirations.take();
         timer.overrun.set(expirations.saturating_sub(1).min(i32::MAX as u64) as u32);
         if info.code == libc::SI_TIMER {
-            info.source[1] = timer.overrun.get();
+            info.set_overrun(timer.overrun.get());
         }
     }
 
-    /// Arms the timers of a signal that has been ignored until now.
-    pub(super) fn resume(&self, signal: i32) {
-        for timer in self.all.borrow().values().filter(|timer| timer.signal == signal && timer.timer.has_fired()) {
-            timer.timer.expirations.take();
+    /// Lets the timers of a signal that has been ignored until now fire again.
+    pub(super) fn rearm_ignored(&self, signal: i32) {
+        for timer in self.all.borrow().values().filter(|timer| timer.signal == signal && timer.countdown.has_fired()) {
+            timer.rearm();
         }
     }
 }
@@ -114,6 +122,8 @@ impl Process {
 
     /// timer_create(2). Without an event the timer sends `SIGALRM` with its id. Returns that id.
     pub(crate) fn create_timer(self: &Rc<Self>, clock: Clock, event: Option<SigEvent>) -> Result<i32> {
+        // Linux reserves a queued signal for each POSIX timer, so `RLIMIT_SIGPENDING` limits their number. Here the
+        // limit applies to each process, and counts its interval timers too.
         require((self.timers.all.borrow().len() as u64) < self.limits.soft(libc::RLIMIT_SIGPENDING), EAGAIN)?;
         let id = self.timers.next_id.get();
         self.timers.next_id.set(id + 1);
@@ -150,7 +160,7 @@ impl Process {
 
     /// Sends the signals that the processor time of the process has made due: those of timers, and of `RLIMIT_CPU`.
     pub(crate) fn tick(&self) {
-        self.timers.all.borrow().values().for_each(|timer| timer.timer.tick());
+        self.timers.all.borrow().values().for_each(|timer| timer.countdown.tick());
         if let Some(signal) = self.limits.charge_cpu(self.clocks.cpu_time()) {
             self.send(SigInfo::from_kernel(signal));
         }
