@@ -240,7 +240,7 @@ pub(crate) struct ScenarioRow {
     /// The runs that tested nothing, if there are any. They are among the unknown ones.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub vacuous: Option<Vacuous>,
-    /// Whether these are so many that the sweep is inconclusive.
+    /// Whether the vacuous runs are so many that the sweep is inconclusive.
     #[serde(rename = "mostly_vacuous")]
     pub is_mostly_vacuous: bool,
     /// The replies that matched no pattern, if there are any.

@@ -32,7 +32,7 @@ use crate::time::cpu_time;
 // The following values are heuristics, and not properties of Linux. Most of them trade the real time that a busy-wait
 // costs against the delay with which the thread notices a change. Changing any of them changes digests.
 
-/// While a thread does not block, the length of its slices doubles after every so many slices, up to
+/// While a thread does not block, the length of its slices doubles each time it has used this many, up to
 /// [`Slice::LONGEST`]. So a short burst is preempted as often as the policy says, and a long one needs few switches.
 const SLICES_TO_DOUBLE: u32 = 32;
 

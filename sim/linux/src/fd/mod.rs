@@ -123,6 +123,7 @@ impl OpenFile {
         })
     }
 
+    /// Whether one of the `O_` flags is set.
     #[inline]
     pub(crate) fn has(&self, flag: i32) -> bool {
         self.flags.get() & flag != 0

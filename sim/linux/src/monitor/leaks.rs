@@ -1,7 +1,7 @@
 //! Finds goroutine leaks: the goroutines that a Go test leaves blocked.
 //!
 //! A test executable exits as soon as its last test returns. Here its main goroutine sleeps instead, so that the others
-//! can finish. Those that the tests have started, and that then still wait, have leaked. Go's own profile of leaks
+//! can finish. A goroutine has leaked if the tests have started it, and it then still waits. Go's own profile of leaks
 //! knows only the goroutines whose channel or lock is unreachable, which misses those behind a global or a live
 //! goroutine.
 

@@ -112,6 +112,7 @@ fn real_path(tree: &ProcessTree, path: &str) -> Option<PathBuf> {
 }
 
 /// Looks up a normalized path without links. Returns `None` if the layer lacks it, or if a program has removed it.
+/// The only error is `ENOTDIR`, for a path that leads through a file.
 pub(super) fn find(tree: &ProcessTree, path: &str) -> Option<Result<Found>> {
     let Some(real) = real_path(tree, path) else {
         let is_ancestor = tree.lower.borrow().iter().any(|(at, _)| next_name(at, path).is_some());
@@ -147,6 +148,7 @@ pub(super) fn mode_of(path: &str, found: &Found) -> u32 {
     }
 }
 
+/// As [`find`], but returns the entry in the form that system calls use.
 pub(super) fn look_up(tree: &ProcessTree, path: &str) -> Option<Result<Resolved>> {
     Some(find(tree, path)?.map(|found| Resolved::of_host(path, mode_of(path, &found), found)))
 }

@@ -416,12 +416,14 @@ fn executable(thread: &Thread) -> Result<Resolved> {
     }
 }
 
-/// What lies over the disk at a normalized path.
+/// Resolves a normalized path in the layer over the disk. Returns `None` if that layer leaves the path to the lower
+/// ones, and `Some(Err(_))` if it hides them but has nothing there, as for an unknown file in `/proc`.
 pub(crate) fn over_disk(thread: &Thread, path: &str) -> Option<Result<Resolved>> {
     mounts::look_up(&thread.process.tree, path).or_else(|| generated::look_up(thread, path))
 }
 
-/// What is at a normalized path that the disk lacks.
+/// Resolves a normalized path that the disk lacks, first [over the disk](over_disk) and then in the lower layer.
+/// Returns `None` if neither knows the path.
 pub(crate) fn off_disk(thread: &Thread, path: &str) -> Option<Result<Resolved>> {
     over_disk(thread, path).or_else(|| lower::look_up(&thread.process.tree, path))
 }

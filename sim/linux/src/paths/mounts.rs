@@ -93,6 +93,7 @@ pub(super) fn find(tree: &ProcessTree, path: &str) -> Option<Result<Found>> {
 }
 
 /// Resolves a normalized path to a given file, an entry of a mount, or the relocated executable, in that order.
+/// Returns `None` if it is none of these, and `Some(Err(_))` if it is in a mount but cannot be found there.
 pub(super) fn look_up(tree: &ProcessTree, path: &str) -> Option<Result<Resolved>> {
     let program = &tree.program;
     if let Some((_, text)) = program.files.iter().rfind(|(at, _)| normalize(at) == path) {

@@ -89,9 +89,9 @@
 //! | `/proc`, `/sys` | the information that runtimes and tools read about processes, sockets, the processors, the memory and the control group |
 //!
 //! The *installation* of an executable is the directory above its `bin`, `sbin`, `libexec` or `lib`, or its directory
-//! in `/opt`. Such an executable keeps its real path. Any other, such as the result of a build, is at `/opt/NAME/NAME`
-//! with the files beside it, so that a run does not depend on where it was built. Symbolic links of the host are links
-//! on the node too, and their targets are visible.
+//! in `/opt`. Such an executable keeps its real path. Any other executable, such as the result of a build, is at
+//! `/opt/NAME/NAME` with the files beside it, so that a run does not depend on where it was built. Symbolic links of
+//! the host are links on the node too, and their targets are visible.
 //!
 //! Each node has a name server at 127.0.0.53. It resolves the name of a node to its IPv4 address, the name of a role to
 //! the addresses of all its nodes, and an address to its name.

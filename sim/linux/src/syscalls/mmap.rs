@@ -73,6 +73,7 @@ pub(super) async fn mmap(thread: &Thread, request: MapRequest, fd: Fd, offset: u
     let Some(file) = file else { return map_zeros(thread, request) };
 
     require(len < USER_SPACE_END, ENOMEM)?;
+    // The end of the mapping in the file must be a valid `off_t`.
     let end = offset.checked_add(len.next_multiple_of(PAGE) as u64);
     require(end.is_some_and(|end| end <= i64::MAX as u64), EOVERFLOW)?;
     // Only `MAP_SHARED_VALIDATE` rejects the flags that Linux does not know, and `MAP_SYNC` without persistent memory.
@@ -227,7 +228,7 @@ pub(super) fn brk(thread: &Thread, wanted: usize) -> Result {
     thread.process.memory().change("brk", |space| Ok(space.brk(wanted)))
 }
 
-/// msync(2). Without `MS_SYNC` it does nothing, as on Linux.
+/// msync(2). Without `MS_SYNC` it only checks its arguments, as on Linux.
 pub(super) async fn msync(thread: &Thread, address: usize, len: usize, flags: i32) -> Result<()> {
     require(address.is_multiple_of(PAGE), EINVAL)?;
     require([0, MS_ASYNC, MS_SYNC].contains(&(flags & !MS_INVALIDATE)), EINVAL)?;

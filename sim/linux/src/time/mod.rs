@@ -24,7 +24,7 @@ pub(crate) const UPTIME: u64 = 86_400_000_000_000;
 /// The number of steps that a thread or a process has taken. It stands for their processor time.
 pub(crate) type Steps = Rc<Cell<u64>>;
 
-/// The clocks that a program can read. Each `CLOCK_` constant of Linux maps to one of them.
+/// The clocks that a program can read. Each `CLOCK_` constant that is simulated maps to one of them.
 #[derive(Clone)]
 pub(crate) enum Clock {
     Monotonic,

@@ -32,7 +32,7 @@ use std::time::Duration;
 /// The interval at which a waiting parent looks at its child.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A child that has used no CPU time in so many intervals is deadlocked. That is ten seconds, which allows for a host
+/// A child that has used no CPU time in this many intervals is deadlocked. That is ten seconds, which allows for a host
 /// that is swapping.
 const MAX_IDLE_POLLS: u32 = 200;
 

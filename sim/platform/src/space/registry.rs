@@ -1,4 +1,4 @@
-//! What all address spaces of a run share, and the switch from one of them to another.
+//! The state that all address spaces of a run share, and the switch from one address space to another.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};

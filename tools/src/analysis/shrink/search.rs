@@ -21,7 +21,8 @@ pub(crate) struct Shrunk {
     pub case: Case,
     /// Its run.
     pub report: Report,
-    /// The planted bugs that the original failure did not need. Any other that is off now may have caused it.
+    /// The planted bugs that the original failure did not need. A bug that has been switched off, but is not listed
+    /// here, may have caused that failure.
     pub innocent: Vec<String>,
     /// How many candidates were run.
     pub runs: u64,

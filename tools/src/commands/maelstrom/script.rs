@@ -101,7 +101,7 @@ fn launching_text(script: &Path) -> Option<String> {
     Some([first].into_iter().chain(rest).collect::<Vec<_>>().join("\n"))
 }
 
-/// Whether a file is an executable or an archive of Java. Any other may be one that the node wants to write.
+/// Whether a file is an executable or an archive of Java. Any other file may be one that the node wants to write.
 fn is_code(path: &Path) -> bool {
     let is_archive = path.extension().is_some_and(|extension| extension == "jar");
     path.metadata().is_ok_and(|file| file.is_file() && (is_archive || file.permissions().mode() & 0o111 != 0))

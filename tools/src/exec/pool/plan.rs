@@ -65,13 +65,13 @@ impl Plan {
         self.slices[scenario].runs
     }
 
-    /// The position of a scenario's n-th run among its seeds in the whole sweep, if it has so many runs.
+    /// The position of a scenario's n-th run among its seeds in the whole sweep, or `None` if it has no such run.
     pub(super) fn position(&self, scenario: usize, n: u64) -> Option<u64> {
         let Slice { skipped, runs, .. } = self.slices[scenario];
         (n < runs).then(|| skipped + n * self.step)
     }
 
-    /// The n-th run of a scenario, if it has so many.
+    /// The n-th run of a scenario, or `None` if it has no such run.
     pub(crate) fn run(&self, scenario: usize, n: u64) -> Option<Run> {
         Some(Run { scenario, seed: self.slices[scenario].first_seed + self.position(scenario, n)? })
     }

@@ -176,7 +176,8 @@ mod tests {
     use super::Activity::*;
     use super::*;
 
-    /// The first overrun of a run that spends so many seconds on each activity, and the second in which it comes.
+    /// Returns the second in which a run first overruns its limit, and that overrun. `spans` has the seconds that the
+    /// run spends on each activity.
     fn overrun(limit: u64, spans: &[(usize, Activity)]) -> Option<(u64, Overrun)> {
         let mut account = Account { limit: Duration::from_secs(limit), ..Account::default() };
         let seconds = spans.iter().flat_map(|&(seconds, activity)| std::iter::repeat_n(activity, seconds));

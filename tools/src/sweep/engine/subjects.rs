@@ -155,7 +155,7 @@ pub(super) fn executables(subjects: &[Subject<'_>], observer: &dyn Observer) -> 
 }
 
 /// Loads scenarios with their planted bugs. A frozen run or a corpus entry names its own, and any other scenario gets
-/// those of the request that its system has.
+/// the requested bugs that its system has.
 fn load<'a>(paths: &[PathBuf], request: &Request, registry: &'a Registry<'_>) -> Result<Vec<Subject<'a>>> {
     let subject = |loaded: Loaded<'a>| {
         let planted = if let Some(frozen) = &loaded.frozen {

@@ -23,9 +23,9 @@ pub(super) struct Sample {
 /// Distinct seeds of one scenario.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Seeds {
-    /// Those that showed the bug.
+    /// The number of seeds that showed the bug.
     pub failed: u64,
-    /// Those that could have shown it.
+    /// The number of seeds that could have shown it.
     pub tried: u64,
 }
 

@@ -45,7 +45,8 @@ struct Sum {
     is_useful: Option<bool>,
 }
 
-/// The idle scenarios among those that the last sweeps of their systems had. Those that reach least come first.
+/// Finds the idle scenarios among those in the latest commit that swept their system. They are sorted by the reason,
+/// and then by the number of situations that they reach.
 pub(crate) fn scenarios(commits: &[Commit]) -> Vec<Idle> {
     let mut systems: BTreeMap<&str, BTreeMap<&str, Sum>> = BTreeMap::new();
     for (at, commit) in commits.iter().enumerate() {

@@ -128,12 +128,12 @@ pub(crate) trait Socket: Pollable {
 
     fn set(&self, setting: Setting, value: i32) -> Result<()>;
 
-    /// The value of an option that only this family has; `None` if it is not one of them.
+    /// Reads an option that only this family has. Returns `None` if the family has no such option.
     fn get_other(&self, _option: OptionName) -> Option<Result<Vec<u8>>> {
         None
     }
 
-    /// Sets an option that only this family has; `None` if it is not one of them.
+    /// Sets an option that only this family has. Returns `None` if the family has no such option.
     fn set_other(&self, _option: OptionName, _value: &[u8]) -> Option<Result<()>> {
         None
     }

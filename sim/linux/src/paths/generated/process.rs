@@ -215,6 +215,7 @@ pub(super) fn link_at(thread: &Thread, path: &str) -> Option<String> {
     }
 }
 
+/// The entries of `proc` or of a directory in `proc/PID`. Any other path has none.
 pub(super) fn names(thread: &Thread, directory: &str) -> Vec<String> {
     if directory == "proc" {
         let processes = thread.process.table().select(|_| true);

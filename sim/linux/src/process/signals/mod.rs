@@ -181,8 +181,8 @@ impl Process {
         }
     }
 
-    /// Wakes threads for the pending signals of the process. As on Linux, each goes to the oldest thread that does not
-    /// block it.
+    /// Wakes threads for the pending signals of the process. Each signal goes to the oldest thread that does not block
+    /// it. Linux prefers the main thread too, but may choose any of the others.
     pub(super) fn choose_receivers(&self) {
         let mut unassigned = self.signals.pending.set();
         if unassigned == 0 {

@@ -129,7 +129,7 @@ async fn read_until_seen(
             (Value::String(all), Value::String(one)) => !all.contains(&**one),
             _ => found != *value,
         };
-        // A queue returns one value at a time, and any other object must have all at once.
+        // A queue returns one value at a time, whereas any other object must show all values at once.
         let first_missing = if is_queue {
             missing.retain(unseen);
             missing.first()

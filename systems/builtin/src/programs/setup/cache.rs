@@ -80,6 +80,7 @@ impl Recipe {
         disk::write(&self.files).await
     }
 
+    /// The key under which the cache keeps the image of this recipe.
     fn key(&self, date: Date) -> String {
         let Executables { paths, directory, root, .. } = Executables::provided();
         format!("{paths:?} {directory:?} {root:?} {date:?} {self:?}")

@@ -11,7 +11,7 @@ use crate::exec::recording::Recording;
 /// If a run has at most this many preemptions at sites, as a shrunk run does, the story includes all of them.
 pub(super) const FEW: usize = 8;
 
-/// The number of preemptions that the story of any other run includes.
+/// The number of preemptions that the story includes if the run does not have [few](FEW).
 const LONGEST: usize = 3;
 
 /// The most stacks of goroutines, and the most frames of each. The trace and the page have all of them.
@@ -53,7 +53,8 @@ pub(super) fn preemptions(facts: &Facts<'_>) -> Vec<Group> {
 /// Describes a preemption.
 pub(super) fn sentence(node: &str, Preemption { thread, away_ns, place, site }: &Preemption) -> String {
     let place = place.clone().or_else(|| Some(format!("at {}", site.as_ref()?))).unwrap_or_default();
-    // A preemption at a site is recorded when it begins, and any other only if threads have run during it.
+    // A preemption at a site is recorded when it begins, and any other preemption only if threads have run
+    // during it.
     let others = if site.is_some() { "" } else { ", and others ran" };
     format!("on {node}, {thread} was preempted for {} {place}{others}", text::short(*away_ns))
 }

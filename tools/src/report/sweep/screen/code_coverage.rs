@@ -11,7 +11,7 @@ use crate::base::text::{self, count};
 use crate::sweep::code_coverage::runtime::Runtime;
 use crate::sweep::code_coverage::{ExecutableCoverage, FunctionCoverage, Group, Share};
 
-/// Without `--verbose`, the lists of groups, functions and other executables have at most so many entries.
+/// Without `--verbose`, the lists of groups, functions and other executables have at most this many entries.
 const GROUPS: usize = 8;
 const FUNCTIONS: usize = 5;
 const OTHERS: usize = 4;
@@ -75,7 +75,7 @@ fn details(executable: &ExecutableCoverage, width: usize, is_verbose: bool) -> S
     text
 }
 
-/// A table of the packages of a Go executable, or of the source files of any other.
+/// A table of the packages of a Go executable, or of the source files of any other executable.
 fn groups(executable: &ExecutableCoverage, width: usize, is_verbose: bool) -> String {
     let (noun, mut groups): (_, Vec<&Group>) = if executable.by_package.is_empty() {
         ("file", executable.by_file.iter().map(|file| &file.group).collect())
