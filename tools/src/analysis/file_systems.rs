@@ -244,7 +244,8 @@ impl Inquiry<'_> {
             let Some(report) = report.filter(|report| !death::is_death(report)) else { return ControlFlow::Break(()) };
             let (trial, model) = reruns[nth];
             let sums = found.of_model(model);
-            match report.violations().next().filter(|_| !report.is_only_vacuous()) {
+            let violation = if report.is_only_vacuous() { None } else { report.violations().next() };
+            match violation {
                 Some(failure) if failure.identity != self.identity => sums.failed_otherwise += 1,
                 Some(_) => {
                     sums.failed += 1;

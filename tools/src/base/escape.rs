@@ -46,7 +46,7 @@ fn escape(text: &str, colors: Colors) -> String {
             '\u{fffe}' | '\u{ffff}' => true,
             _ => c.is_control(),
         };
-        is_line_start = c == '\n' || is_line_start && c.is_whitespace();
+        is_line_start = c == '\n' || (is_line_start && c.is_whitespace());
         if is_harmful {
             let _ = write!(escaped, "\\u{:04x}", u32::from(c));
         } else {

@@ -118,8 +118,10 @@ pub(crate) fn indented(text: &str) -> String {
 
 /// `1 run`, `2 runs`, `2 entries`.
 pub(crate) fn count(n: u64, one: &str) -> String {
+    if n == 1 {
+        return format!("1 {one}");
+    }
     match one.strip_suffix("ry") {
-        _ if n == 1 => format!("1 {one}"),
         Some(stem) => format!("{n} {stem}ries"),
         None => format!("{n} {one}s"),
     }

@@ -76,10 +76,13 @@ impl Loaded<'_> {
     /// the command line has no seed and the file is not a frozen run. Its planted bugs apply only if `planted` is
     /// empty.
     pub(crate) fn named_run(&self, seed: Option<u64>, planted: &[String]) -> (Option<u64>, Vec<String>) {
-        match self.replay.as_ref().filter(|_| seed.is_none() && self.frozen.is_none()) {
-            Some(replay) if planted.is_empty() => (Some(replay.seed), replay.planted.clone()),
-            Some(replay) => (Some(replay.seed), planted.to_vec()),
-            None => (seed, planted.to_vec()),
+        let table_applies = seed.is_none() && self.frozen.is_none();
+        match &self.replay {
+            Some(replay) if table_applies => {
+                let planted = if planted.is_empty() { replay.planted.clone() } else { planted.to_vec() };
+                (Some(replay.seed), planted)
+            }
+            _ => (seed, planted.to_vec()),
         }
     }
 
@@ -91,7 +94,8 @@ impl Loaded<'_> {
     /// The digest that the run of a corpus entry must have. It is `None` for a system with programs, whose digest
     /// changes with every build of an executable or a library.
     pub(crate) fn expected_digest(&self) -> Option<&str> {
-        self.kept_run()?.digest.as_deref().filter(|_| self.entry.description.executables.is_empty())
+        let has_programs = !self.entry.description.executables.is_empty();
+        if has_programs { None } else { self.kept_run()?.digest.as_deref() }
     }
 
     /// The seed of the only run that a sweep makes of a frozen run or corpus entry.

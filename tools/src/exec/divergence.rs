@@ -155,12 +155,15 @@ fn place(past: &[TraceLine], event: &TraceLine) -> Option<String> {
     let node = event.node.as_ref()?;
     let mut of_node = past.iter().chain([event]).rev().filter(|line| line.node == event.node);
     let is_program = of_node.clone().any(|line| line.subject == Subject::Syscall);
+    if is_program {
+        return Some(node.clone());
+    }
     let in_task = of_node.find_map(|line| match &line.subject {
         Subject::Task { spawned_at: Some(at) } => Some(format!("{node}, in the task spawned at {at}")),
         Subject::Task { spawned_at: None } => Some(format!("{node}, in its main task")),
         _ => None,
     });
-    Some(in_task.filter(|_| !is_program).unwrap_or_else(|| node.clone()))
+    Some(in_task.unwrap_or_else(|| node.clone()))
 }
 
 #[cfg(test)]

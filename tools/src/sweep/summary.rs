@@ -274,7 +274,8 @@ impl Summary {
         let failures = bugs.into_iter().map(|((system, identity), bug)| {
             let repeats = !totals.unrepeated.contains(&(bug.best.scenario, bug.best.seed));
             let failure = failure(system, identity, bug, swept);
-            Failure { repeats, file_systems: failure.file_systems.filter(|_| repeats), ..failure }
+            let file_systems = if repeats { failure.file_systems } else { None };
+            Failure { repeats, file_systems, ..failure }
         });
 
         let drifted = totals.drifted.into_iter().map(|(scenario, found)| Drift {

@@ -195,8 +195,11 @@ impl Summary {
             0 => String::new(),
             shards => format!("partial, {} not finished: ", count(shards, "shard")),
         };
-        let asked = self.asked.filter(|_| !self.complete).map(|asked| format!(", of {asked} requested"));
-        format!("{interrupted}{partial}{}{}", self.counts.line(), asked.unwrap_or_default())
+        let asked = match self.asked {
+            Some(asked) if !self.complete => format!(", of {asked} requested"),
+            _ => String::new(),
+        };
+        format!("{interrupted}{partial}{}{asked}", self.counts.line())
     }
 
     /// The last line of `--json`: the summary with its verdict.

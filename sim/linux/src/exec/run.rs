@@ -218,7 +218,8 @@ async fn hit_breakpoint(thread: &Thread, memory: &VirtualMemory, slices: &mut Sl
 /// since a test executable in a child process is merely a helper of the test.
 fn report_test_event(thread: &Thread, event: TestEvent) {
     let process = &thread.process;
-    match (event, process.tree.test.as_ref().filter(|_| process.is_main())) {
+    let test = if process.is_main() { process.tree.test.as_ref() } else { None };
+    match (event, test) {
         (TestEvent::Failure, _) => goroutines::record(process),
         (TestEvent::Start, Some(test)) => leaks::begin_tests(process, test),
         (TestEvent::Exit, Some(test)) => leaks::end_tests(thread, test),

@@ -111,7 +111,10 @@ fn check_test(process: &Process, test: &TestState, now: Moment) {
 /// The reading of the monotonic clock since which all goroutines that run Go tests have waited for other goroutines.
 /// Returns `None` if there is no such goroutine, or if any of them is running, sleeping or waiting for the network.
 fn tests_blocked_since(process: &Process) -> Option<u64> {
-    let blocked_since = |test: &Goroutine| test.status.waiting_since.filter(|_| !is_in(test, &OTHER_WAITS));
+    let blocked_since = |test: &Goroutine| {
+        let since = test.status.waiting_since?;
+        if is_in(test, &OTHER_WAITS) { None } else { Some(since) }
+    };
     let all = goroutines::all(process);
     let tests = all.iter().filter(|goroutine| is_in(goroutine, &TEST_RUNNERS));
     tests.map(blocked_since).collect::<Option<Vec<u64>>>()?.into_iter().max()

@@ -60,8 +60,10 @@ impl Clocks {
     /// The deadline of a call whose time is absolute with `TIMER_ABSTIME`, and otherwise relative. A relative wait uses
     /// the monotonic clock, so that a step of the wall clock does not affect it: see clock_settime(2).
     pub(crate) fn deadline(&self, clock: &Clock, flags: i32, time: Duration) -> Deadline {
+        if flags & libc::TIMER_ABSTIME != 0 {
+            return Deadline { clock: clock.clone(), at: time };
+        }
         match clock {
-            _ if flags & libc::TIMER_ABSTIME != 0 => Deadline { clock: clock.clone(), at: time },
             Clock::Cpu(_) => Deadline { clock: clock.clone(), at: clock.now() + time },
             Clock::Monotonic | Clock::Realtime => self.after(time),
         }

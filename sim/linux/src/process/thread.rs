@@ -357,9 +357,10 @@ impl Thread {
 
     /// How a failure names the thread.
     pub(crate) fn title(&self) -> String {
+        if self.id == self.process.id {
+            return if self.process.is_main() { "the main thread".to_owned() } else { format!("process {}", self.id) };
+        }
         match &**self.name.borrow() {
-            _ if self.id == self.process.id && self.process.is_main() => "the main thread".to_owned(),
-            _ if self.id == self.process.id => format!("process {}", self.id),
             "" => format!("thread {}", self.id),
             name => format!("thread {} ({name})", self.id),
         }

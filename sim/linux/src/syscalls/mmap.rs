@@ -195,7 +195,8 @@ async fn remove(thread: &Thread, address: usize, len: usize) -> Result<()> {
         return Err(decline("MADV_REMOVE of memory that is not on the disk", EOPNOTSUPP));
     }
     for mapping in mappings {
-        let file = mapping.written_back().filter(|_| mapping.open.is_writable()).ok_or(EACCES)?;
+        let file = mapping.written_back().ok_or(EACCES)?;
+        require(mapping.open.is_writable(), EACCES)?;
         file.punch(mapping.offset..mapping.offset_of(mapping.range.end)).await?;
     }
     Ok(())

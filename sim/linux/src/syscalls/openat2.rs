@@ -91,8 +91,9 @@ fn walk(thread: &Thread, at: Fd, path: &str, resolve: u64, follows_last: bool) -
         let found = paths::resolve(thread, Fd::CWD, &format!("/{here}"), Follow::BeforeSlash);
         let target = found.as_ref().ok().and_then(|found| found.read_link().ok());
         // Even the last link is followed if a slash comes after it.
-        match target.filter(|_| follows_last || !rest.is_empty()) {
-            Some(target) => {
+        let is_followed = follows_last || !rest.is_empty();
+        match target {
+            Some(target) if is_followed => {
                 let is_magic = generated::is_magic_link(&here[1..]);
                 links += 1;
                 require(links <= MAX_SYMLINKS && !has(RESOLVE_NO_SYMLINKS), ELOOP)?;
@@ -105,8 +106,8 @@ fn walk(thread: &Thread, at: Fd, path: &str, resolve: u64, follows_last: bool) -
                 here.truncate(parent_len);
                 left = format!("{target}{rest}");
             }
-            None if is_last => return Ok(format!("/{here}{rest}")),
-            None => {
+            _ if is_last => return Ok(format!("/{here}{rest}")),
+            _ => {
                 // Every component but the last must be a directory.
                 found?.directory()?;
                 left = rest.trim_start_matches('/').to_owned();

@@ -267,7 +267,8 @@ pub(super) async fn until_ready<T>(
     flags: i32,
     attempt: &mut dyn FnMut() -> Result<T>,
 ) -> Result<T> {
-    let Some(queue) = file.pollable().filter(|_| blocks(file, flags)).and_then(Pollable::wait_queue) else {
+    let queue = if blocks(file, flags) { file.pollable().and_then(Pollable::wait_queue) } else { None };
+    let Some(queue) = queue else {
         return attempt();
     };
     let timeouts = file.timeouts.get();

@@ -116,7 +116,8 @@ impl Sequential {
         let execute_in = |state| {
             let value = versions.iter().rfind(|(since, _)| *since <= state).map(|(_, value)| value);
             let (reply, written) = execute(request, value);
-            (reply, written.filter(|_| written != value))
+            // Writing the value that the key already has is not a change.
+            if written == value { (reply, None) } else { (reply, written) }
         };
         *seen = rand::between(oldest.max(*seen), self.latest);
         if let (reply, None) = execute_in(*seen) {

@@ -109,7 +109,7 @@ pub(crate) fn follow_events(judge: &mut Judge<'_>, case: &mut Case, report: &mut
 
 /// The time of a fault that waits for nothing else.
 fn time_of(fault: &FaultEntry) -> Option<u64> {
-    fault.at.filter(|_| fault.when.is_none()).map(Time::nanos)
+    if fault.when.is_some() { None } else { fault.at.map(Time::nanos) }
 }
 
 /// Returns the variants of the case in which the fault at `index` follows one of the last events before its time `at`.

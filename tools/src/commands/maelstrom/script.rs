@@ -123,7 +123,8 @@ fn directory_of(command: &Path) -> Option<PathBuf> {
 /// The directory with all that belongs to a file: its Git work tree, its installation, or else its own directory.
 fn project_of(file: &Path) -> Option<PathBuf> {
     let directory = file.parent().filter(|directory| !is_standard(directory))?;
-    let installation = directory.parent().filter(|_| directory.ends_with("bin") || directory.ends_with("shims"));
+    let has_only_commands = directory.ends_with("bin") || directory.ends_with("shims");
+    let installation = if has_only_commands { directory.parent() } else { None };
     let work_tree = directory.ancestors().find(|it| it.join(".git").exists());
     // The root directory is never chosen, because on a node it is the node's own disk.
     [work_tree, installation, Some(directory)].into_iter().flatten().find(|it| it.parent().is_some()).map(Into::into)

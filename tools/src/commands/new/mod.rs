@@ -123,7 +123,8 @@ pub(crate) fn run(args: &NewArgs, registry: &Registry<'_>, console: &Console) ->
 
 fn scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
     let entry = registry.get(&args.system);
-    let preset = programs::preset(&args.system).filter(|_| entry.is_none());
+    // A system takes precedence over a preset of the same name.
+    let preset = if entry.is_some() { None } else { programs::preset(&args.system) };
     if entry.is_none() && args.system == "maelstrom" {
         let help = "`cargo dst maelstrom --output FILE` generates a scenario from Maelstrom's options";
         return Err(BadInput::error("the system `maelstrom` has no scenario template", help));

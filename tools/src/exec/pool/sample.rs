@@ -39,7 +39,10 @@ impl Sample {
     /// Whether a run is repeated. If `is_late`, the time budget has been used up, and only the `certain` run is
     /// repeated.
     fn contains(&self, run: Run, is_late: bool) -> bool {
-        Some(run) == self.certain || !is_late && run.seed % PERIOD == self.remainders[run.scenario]
+        if Some(run) == self.certain {
+            return true;
+        }
+        !is_late && run.seed % PERIOD == self.remainders[run.scenario]
     }
 }
 

@@ -102,9 +102,9 @@ pub(super) fn of<'a>(run: &'a Recording, line: &'a Line) -> Vec<RequestOrReply<'
                 if !seen.insert(position) {
                     continue;
                 }
-                match pieces.last_mut().filter(|_| continues) {
-                    Some(last) => extend(&mut last.text, text),
-                    None => pieces.push(RequestOrReply {
+                match pieces.last_mut() {
+                    Some(last) if continues => extend(&mut last.text, text),
+                    _ => pieces.push(RequestOrReply {
                         event,
                         is_request,
                         server,

@@ -24,8 +24,10 @@ pub(super) fn of(run: &Recording) -> BTreeMap<u64, String> {
     }
     // Prefer the client's note of a request or reply to the segment's first bytes, which may be only headers.
     for said in run.report.history.iter().flatten().flat_map(|line| exchange::of(run, line)) {
-        let noted = said.segment.filter(|_| said.is_note());
-        if let Some(message) = noted.and_then(|segment| run.records[segment].message()) {
+        if said.is_note()
+            && let Some(segment) = said.segment
+            && let Some(message) = run.records[segment].message()
+        {
             labels.insert(message.number, of_note(&said.text));
         }
     }

@@ -83,8 +83,10 @@ pub(crate) fn capture(run: &Recording) -> Vec<u8> {
         }
         let payload = sent.get(&message.number).map_or(&[][..], |sent| &sent.payload);
         let (packet, original) = packet(message, payload);
-        let why = lost.get(&message.number).filter(|_| record.kind == Kind::Send);
-        let why = why.map_or(String::new(), |why| format!("LOST, {why}: "));
+        let why = match lost.get(&message.number) {
+            Some(why) if record.kind == Kind::Send => format!("LOST, {why}: "),
+            _ => String::new(),
+        };
         let mut body = Vec::new();
         // The interface, the time in two halves, the captured length and the original length.
         body.extend((interface.index() as u32).to_le_bytes());

@@ -118,12 +118,13 @@ fn scenario(row: &ScenarioRow, is_alone: bool) -> Scenario {
     let known = row.counters.keys().filter_map(|name| name.strip_prefix(KNOWN)).map(record::key);
     // A run that tested nothing is not evidence that a bug is fixed.
     let runs = row.counts.runs - row.vacuous_runs();
+    let saturation = if is_alone { None } else { row.saturation };
     Scenario {
         hash: short_hash(&row.hash),
         runs,
         failed: runs - row.counts.passed,
         situations: row.situations as u32,
-        redundant: row.saturation.filter(|_| !is_alone).map(|it| it.new_seeds == 0 && row.own_situations == 0),
+        redundant: saturation.map(|it| it.new_seeds == 0 && row.own_situations == 0),
         no_faults: row.faults() == 0,
         no_operations: row.operations() == 0,
         frozen_seed: row.frozen_seed,

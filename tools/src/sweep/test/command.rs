@@ -86,5 +86,5 @@ fn check_loadable(program: &Path) -> Result<()> {
 fn installation(program: &Path) -> &Path {
     let directory = program.parent().unwrap_or(program);
     let has_only_commands = directory.ends_with("bin") || directory.ends_with("shims");
-    directory.parent().filter(|_| has_only_commands).unwrap_or(directory)
+    if has_only_commands { directory.parent().unwrap_or(directory) } else { directory }
 }

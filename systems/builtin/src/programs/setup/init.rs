@@ -65,12 +65,12 @@ async fn attempt(params: &Rc<Params>, is_first: bool) -> Result<(), Diagnostic> 
 
     let recipe = Recipe::of(params, this);
     // Only for the first boot is it certain that the cache has the image, whatever else this process has run.
-    let cached_steps = match recipe.image().filter(|_| is_first) {
-        Some(image) => {
+    let cached_steps = match recipe.image() {
+        Some(image) if is_first => {
             image.restore().await.map_err(|error| of_disk(error.to_string()))?;
             recipe.steps()
         }
-        None => {
+        _ => {
             recipe.write_files().await.map_err(of_disk)?;
             0
         }

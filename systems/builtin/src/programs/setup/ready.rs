@@ -45,8 +45,10 @@ async fn check(params: &Params, node: &Node) -> Result<(), String> {
 
 async fn check_ready(params: &Params, node: &Node) -> Result<(), String> {
     let role = &params.roles[&node.role];
+    if role.needs_preparation() && !init::is_prepared(node.id) {
+        return Err("is still preparing its disk".to_owned());
+    }
     match &role.ready {
-        _ if role.needs_preparation() && !init::is_prepared(node.id) => Err("is still preparing its disk".to_owned()),
         Some(Ready::Line(pattern)) if !params.starts.borrow().get(&node.id).is_some_and(|start| start.is_ready) => {
             Err(format!("has printed no line that matches `{}`", pattern.0))
         }

@@ -74,7 +74,7 @@ fn new_epoch(facts: &Facts<'_>, message: &Message, sent: usize, arrived: usize, 
     let [first, end] = [sent, arrived].map(|event| facts.spans.partition_point(|span| span.event < event));
     let ends = [message.from, message.to].map(|end| Some(end.node.index()));
     let last = |kind| (first..end).rfind(|&it| facts.spans[it].kind == kind && ends.contains(&facts.spans[it].node));
-    last(SpanKind::Down).or_else(|| last(SpanKind::Role).filter(|_| is_slow))
+    if is_slow { last(SpanKind::Down).or_else(|| last(SpanKind::Role)) } else { last(SpanKind::Down) }
 }
 
 /// The disturbed messages that may have led to the failure. A lost message may matter to its receiver, and also to its

@@ -49,7 +49,7 @@ impl<'a> Facts<'a> {
         let mut origin =
             std::iter::successors(Some(at), |event| run.records[*event].causes.last().map(|it| *it as usize));
         let node = origin.find_map(|event| run.records[event].node.as_deref());
-        let node = node.filter(|_| !failure.kind.is_liveness());
+        let node = if failure.kind.is_liveness() { None } else { node };
         let is_cause = run.causes_of(at);
         // Without a failing node, any earlier event may be a cause.
         let causes = run.records[..=at].iter().enumerate().filter(|(event, _)| is_cause[*event] || node.is_none());

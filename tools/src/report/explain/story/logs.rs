@@ -86,11 +86,14 @@ fn line(record: &Record) -> Option<&str> {
 /// Removes the timestamp at the beginning of a log line, and whatever precedes it, since the story shows its own times.
 /// A line of JSON is left as it is.
 pub(super) fn without_time(line: &str) -> &str {
+    if line.starts_with('{') {
+        return line;
+    }
     let is_time =
-        |part: &[u8]| part.iter().zip(b"00:00:00").all(|(c, of)| c == of || c.is_ascii_digit() && *of == b'0');
+        |part: &[u8]| part.iter().zip(b"00:00:00").all(|(c, of)| c == of || (c.is_ascii_digit() && *of == b'0'));
     // The time must begin within the first 24 bytes, which leaves room for a process id and a date. A later one is part
     // of the message.
-    let time = line.as_bytes().windows(8).take(24).position(is_time).filter(|_| !line.starts_with('{'));
+    let time = line.as_bytes().windows(8).take(24).position(is_time);
     time.and_then(|time| line[time..].split_once(' '))
         .map_or(line, |(_, rest)| rest.trim_start().trim_start_matches("UTC "))
 }

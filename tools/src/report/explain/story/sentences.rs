@@ -56,11 +56,13 @@ fn described(facts: &Facts<'_>, event: usize, precision: Precision) -> String {
         (Payload::Event(_), Some(role)) => {
             // This is not claimed for programs, because the recorded causes do not cover the memory that their threads
             // share.
-            let unaware = facts
-                .node
-                .filter(|_| !facts.may_matter(node, event) && !facts.run.has_programs())
-                .map(|it| format!("; {it} does not know of it"));
-            format!("{node} becomes {}{}", role.text, unaware.unwrap_or_default())
+            let unaware = match facts.node {
+                Some(failing) if !facts.may_matter(node, event) && !facts.run.has_programs() => {
+                    format!("; {failing} does not know of it")
+                }
+                _ => String::new(),
+            };
+            format!("{node} becomes {}{unaware}", role.text)
         }
         (Payload::Event(_), None) => format!("{node} reports {}", plain()),
         (Payload::Message(message), _) => delivery(facts, event, message),

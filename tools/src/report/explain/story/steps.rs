@@ -72,9 +72,9 @@ pub(super) fn of_suspects(facts: &Facts<'_>) -> Vec<Group> {
     let named = facts.run.nodes.iter().map(String::as_str).filter(|node| *node != failing && words.contains(node));
     // If a client has got a wrong result, the story has its operations already, and the suspect is the server that
     // answered.
-    let nodes = match facts.cited.first().filter(|_| facts.failure.details.is_some()) {
-        Some(&op) => Vec::from_iter(exchange::server(facts.run, &facts.history[op])),
-        None => [failing].into_iter().chain(named).collect(),
+    let nodes = match facts.cited.first() {
+        Some(&op) if facts.failure.details.is_some() => Vec::from_iter(exchange::server(facts.run, &facts.history[op])),
+        _ => [failing].into_iter().chain(named).collect(),
     };
     // An old event may describe a state that still holds, such as a vote, but an old message has been dealt with.
     let steps = |node: &&str| {

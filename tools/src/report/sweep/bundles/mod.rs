@@ -240,7 +240,7 @@ fn bundle(
     fs::write(directory.join("README.md"), readme(failure, place, directory, note.as_deref(), has_run))?;
     replace(new, place, out)?;
     // The note about a run that ends its process is expected, and is not an error of the sweep.
-    Ok(note.filter(|_| !failure.kind.ends_process()))
+    Ok(if failure.kind.ends_process() { None } else { note })
 }
 
 /// Repeats a run and writes its files: in the worker, or without one in this process.

@@ -104,7 +104,8 @@ fn groups(executable: &ExecutableCoverage, width: usize, is_verbose: bool) -> St
 fn never_entered(executable: &ExecutableCoverage, width: usize, is_verbose: bool) -> String {
     // A function without a symbol has only an address, so it is listed only if no function has a name.
     let has_names = executable.by_function.iter().any(|function| function.is_named);
-    let is_listed = |it: &&FunctionCoverage| !it.entered && (is_verbose || it.is_own && it.is_named == has_names);
+    let is_notable = |it: &FunctionCoverage| it.is_own && it.is_named == has_names;
+    let is_listed = |it: &&FunctionCoverage| !it.entered && (is_verbose || is_notable(it));
     let mut functions = Vec::from_iter(executable.by_function.iter().filter(is_listed));
     functions.sort_by_key(|function| Reverse(function.bytes));
     if functions.is_empty() {

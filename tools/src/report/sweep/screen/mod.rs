@@ -65,7 +65,10 @@ fn systems(summary: &Summary, width: usize) -> String {
 fn messages(summary: &Summary) -> Option<String> {
     let rows = summary.scenarios.iter().filter(|row| row.system == "maelstrom");
     let operations: u64 = rows.map(ScenarioRow::operations).sum();
-    let sent = summary.counters.get("maelstrom.sent").filter(|_| operations > 0)?;
+    if operations == 0 {
+        return None;
+    }
+    let sent = summary.counters.get("maelstrom.sent")?;
     let mut text = format!("msgs-per-op {:.2} among the servers", *sent as f64 / operations as f64);
     let consistency = summary.systems.get("maelstrom").and_then(|system| system.metrics.consistency.as_ref());
     if let Some(latency) = consistency.map(|it| &it.latency_ns).filter(|latency| latency.count > 0) {

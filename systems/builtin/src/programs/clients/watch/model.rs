@@ -119,9 +119,9 @@ impl Subscription {
 
         let is_early = number.zip(self.from).is_some_and(|(number, from)| number < from);
         if is_early || self.delivered.contains(&identity) {
-            let how = match self.from.filter(|_| is_early) {
-                Some(from) => format!("although it was to begin at {from}"),
-                None => "which it had delivered before".to_owned(),
+            let how = match self.from {
+                Some(from) if is_early => format!("although it was to begin at {from}"),
+                _ => "which it had delivered before".to_owned(),
             };
             return if self.allows_duplicates { Ok(()) } else { fail("duplicate", &how) };
         }

@@ -33,8 +33,10 @@ impl OpenResponse {
     /// Removes the head or the next part of the body from `pending`. Returns `None` if more bytes must arrive first.
     fn next_part(&mut self) -> Result<Option<String>, Malformed> {
         const INVALID: Malformed = Malformed("the response has an invalid chunk");
+        if self.pending.is_empty() || self.is_complete() {
+            return Ok(None);
+        }
         let (body, consumed) = match self.framing {
-            _ if self.pending.is_empty() || self.is_complete() => return Ok(None),
             None => return self.head(),
             Some(Framing::UntilClose) => (0..self.pending.len(), self.pending.len()),
             Some(Framing::Length(left)) => {

@@ -117,9 +117,11 @@ impl Response {
     fn decode(&self, mut body: Vec<u8>) -> Result<Vec<u8>, Malformed> {
         let codings: Vec<String> = self.list("content-encoding").chain(self.list("transfer-encoding")).collect();
         for coding in codings.iter().rev() {
+            if body.is_empty() {
+                break;
+            }
             let mut decoded = Vec::new();
             let read = match coding.as_str() {
-                _ if body.is_empty() => break,
                 "gzip" | "x-gzip" => MultiGzDecoder::new(&body[..]).read_to_end(&mut decoded),
                 "deflate" => ZlibDecoder::new(&body[..]).read_to_end(&mut decoded),
                 // `chunked` and `identity` need no decoding. An unknown coding is left in place, because a store may
