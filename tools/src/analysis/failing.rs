@@ -38,7 +38,7 @@ impl FailingRun {
     /// If the run passes, is vacuous or does not finish.
     pub(crate) fn of_task(task: &Task<'_>, seed: u64, batch: &Batch) -> Result<FailingRun> {
         let report = batch.with_runner(std::slice::from_ref(task), |runner| {
-            runner.freeze(Run { scenario: 0, seed }).map_err(|why| unfinished(&why, &task.replay_line(seed)))
+            runner.freeze(Run { scenario: 0, seed }).map_err(|why| unfinished_error(&why, &task.replay_line(seed)))
         });
         let mut report = *report?;
         let failure = failure(task, seed, &report)?;
@@ -49,7 +49,7 @@ impl FailingRun {
 }
 
 /// The error for a run that ended its process.
-pub(crate) fn unfinished(why: &str, replay: &str) -> anyhow::Error {
+pub(crate) fn unfinished_error(why: &str, replay: &str) -> anyhow::Error {
     BadInput::error(
         format!("the run did not finish: {why}"),
         format!("its trace shows how far it got: {replay} --trace"),

@@ -41,7 +41,7 @@ pub(crate) fn of(system: &str, name: &str) -> PathBuf {
 }
 
 /// Whether the system has a directory of scenarios here.
-pub(crate) fn has(system: &str) -> bool {
+pub(crate) fn has_directory(system: &str) -> bool {
     Path::new(DIRECTORY).join(system).is_dir()
 }
 

@@ -6,7 +6,7 @@ use anyhow::Result;
 use seedbed::Report;
 use seedbed::scenario::Frozen;
 
-use crate::analysis::failing::{FailingRun, unfinished};
+use crate::analysis::failing::{FailingRun, unfinished_error};
 use crate::base::exit::{BadInput, BadScenarios};
 use crate::base::text;
 use crate::catalog::bundled;
@@ -38,7 +38,7 @@ pub(crate) fn of<'a>(args: &RunArgs, registry: &'a Registry<'_>, console: &Conso
 
 fn load<'a>(args: &RunArgs, registry: &'a Registry<'_>) -> Result<(Subject<'a>, u64)> {
     registry.check_planted(&args.planted.names)?;
-    let path = file(&args.scenario)?;
+    let path = file_to_load(&args.scenario)?;
     let shown = text::quoted(&path.display().to_string());
     let loaded = scenarios::load_one(&path, registry).map_err(BadScenarios::from)?;
     if let Some(frozen) = &loaded.frozen {
@@ -59,7 +59,7 @@ fn load<'a>(args: &RunArgs, registry: &'a Registry<'_>) -> Result<(Subject<'a>, 
 }
 
 /// The file to load. A directory stands for the frozen run of a bundle.
-fn file(path: &Path) -> Result<PathBuf> {
+fn file_to_load(path: &Path) -> Result<PathBuf> {
     if !path.is_dir() {
         return Ok(path.to_owned());
     }
@@ -106,7 +106,7 @@ pub(crate) fn record(
         let why = report.violations().chain(&report.known).next().map_or(String::new(), |failure| {
             format!("{}: {}", failure.signature, failure.explanation.lines().next().unwrap_or_default())
         });
-        return Err(unfinished(&why, &subject.replay_line(seed)));
+        return Err(unfinished_error(&why, &subject.replay_line(seed)));
     }
     let run = Recording::make(&subject.task(), seed, options)?;
     check_bundle(subject, args, &run.report)?;

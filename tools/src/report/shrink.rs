@@ -40,7 +40,7 @@ impl Output<'_> {
             }
             None => Vec::new(),
         };
-        if let Some(why) = self.unfinished() {
+        if let Some(why) = self.why_unfinished() {
             head += &format!("This scenario may not be minimal: {why}.\n");
         }
         head.extend(self.notes().iter().map(|note| format!("Note: {note}.\n")));
@@ -79,7 +79,7 @@ impl Output<'_> {
     }
 
     /// The reason why the search ended early, if it did.
-    fn unfinished(&self) -> Option<String> {
+    fn why_unfinished(&self) -> Option<String> {
         let runs = count(self.shrunk.runs, "run");
         let limit = self.shrunk.limit;
         Some(match self.shrunk.cutoff? {
@@ -107,7 +107,7 @@ impl Output<'_> {
         text += &number("operations", before.operations, after.operations);
         text += &row("virtual time", short(before.virtual_ns), short(after.virtual_ns));
         text += &format!("{}, {:.1}s of CPU\n", count(self.shrunk.runs, "candidate"), self.cpu.as_secs_f64());
-        if let Some(why) = self.unfinished() {
+        if let Some(why) = self.why_unfinished() {
             text += &format!("the scenario may not be minimal: {why}\n");
         }
         text.extend(self.notes().iter().map(|note| format!("{note}\n")));
@@ -131,7 +131,7 @@ impl Output<'_> {
             "after": after,
             "candidates": self.shrunk.runs,
             "cpu_seconds": self.cpu.as_secs_f64(),
-            "unfinished": self.unfinished(),
+            "unfinished": self.why_unfinished(),
             "notes": self.notes(),
             "scenario": self.scenario(file),
         })

@@ -100,15 +100,15 @@ impl Summary {
             SweepVerdict::HarnessFailed
         } else if self.bad_scenario.is_some() {
             SweepVerdict::BadInput
-        } else if self.has(SweepVerdict::Bug) {
+        } else if self.has_finding(SweepVerdict::Bug) {
             SweepVerdict::Bug
-        } else if self.has(SweepVerdict::UnmetExpectation) {
+        } else if self.has_finding(SweepVerdict::UnmetExpectation) {
             SweepVerdict::UnmetExpectation
         } else if self.is_cut() {
             SweepVerdict::Incomplete
-        } else if self.has(SweepVerdict::Unknown) {
+        } else if self.has_finding(SweepVerdict::Unknown) {
             SweepVerdict::Unknown
-        } else if self.has(SweepVerdict::TooLittleTested) {
+        } else if self.has_finding(SweepVerdict::TooLittleTested) {
             SweepVerdict::TooLittleTested
         } else if self.mostly_vacuous().next().is_some() {
             SweepVerdict::Vacuous
@@ -123,7 +123,7 @@ impl Summary {
     }
 
     /// Whether the failure of a run or an unmet expectation of the sweep leads to this verdict.
-    fn has(&self, verdict: SweepVerdict) -> bool {
+    fn has_finding(&self, verdict: SweepVerdict) -> bool {
         let of_unmet = |unmet: &Unmet| {
             if unmet.is_inconclusive { SweepVerdict::TooLittleTested } else { SweepVerdict::UnmetExpectation }
         };
@@ -144,7 +144,7 @@ impl Summary {
         if has_failure(|kind| matches!(kind, FailureKind::Undecided { .. })) {
             reasons.push("a check could not decide".to_owned());
         }
-        if self.has(SweepVerdict::TooLittleTested) {
+        if self.has_finding(SweepVerdict::TooLittleTested) {
             reasons.push("too little was tested".to_owned());
         }
         let vacuous = self.mostly_vacuous().count() as u64;

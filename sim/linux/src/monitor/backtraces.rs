@@ -106,7 +106,7 @@ fn activity(thread: &Thread) -> String {
     if thread.process.is_stopped() {
         return "is stopped by SIGSTOP".to_owned();
     }
-    if thread.process.futexes.has(thread) {
+    if thread.process.futexes.is_waiting(thread) {
         return format!("waits for {}", awaited(thread, first));
     }
     match thread.call.number.get() {

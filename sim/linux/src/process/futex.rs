@@ -58,7 +58,7 @@ impl Waiters {
         self.0.borrow_mut().push(waiter);
     }
 
-    pub(crate) fn has(&self, thread: &Thread) -> bool {
+    pub(crate) fn is_waiting(&self, thread: &Thread) -> bool {
         self.0.borrow().iter().any(|waiter| waiter.thread == thread.id)
     }
 

@@ -101,7 +101,8 @@ async fn wait(thread: &Thread, key: Key, bits: u32, deadline: Option<Deadline>) 
     }
 
     // A wake-up removes the waiter from the queue. After a timeout or a signal it has to leave by itself.
-    let result = thread.wait(deadline, &mut |_| if process.futexes.has(thread) { None } else { Some(Ok(0)) }).await;
+    let result =
+        thread.wait(deadline, &mut |_| if process.futexes.is_waiting(thread) { None } else { Some(Ok(0)) }).await;
     if result != Ok(Some(0)) {
         process.futexes.remove(thread);
     }

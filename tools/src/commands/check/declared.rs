@@ -45,7 +45,7 @@ fn of_system(entry: &Entry<'_>) -> Option<ScenarioError> {
     let mut problems: Vec<Diagnostic> = description.errors().into_iter().map(Diagnostic::error).collect();
     // The scenarios are checked only if this project has some for the system. They are not checked in an installed
     // `dst`, which runs in other projects, where a directory such as `scenarios/kv` is unrelated to its systems.
-    if scenarios::has(&description.name) && text::dst() == text::ALIAS {
+    if scenarios::has_directory(&description.name) && text::dst() == text::ALIAS {
         problems.extend(description.planted.iter().flat_map(|bug| scenarios_of(bug, &description.name)));
     }
     let name = format!("system {}", description.name);

@@ -67,7 +67,7 @@ impl<'a> System<'a> {
                 section(title, rows.collect());
             }
         }
-        if scenarios::has(&system.name) {
+        if scenarios::has_directory(&system.name) {
             text += &format!("\n`cargo dst list {}/{}` lists its scenarios.\n", scenarios::DIRECTORY, system.name);
         }
         text

@@ -280,7 +280,7 @@ impl Test {
         })
     }
 
-    fn scenario(&self) -> Result<ScenarioFile> {
+    fn build_scenario(&self) -> Result<ScenarioFile> {
         let main = Time::new(self.time_limit).to_string();
         let rate = self.rate;
         let run = toml! {
@@ -332,7 +332,7 @@ impl Test {
 pub(crate) fn run(args: MaelstromArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     let MaelstromArgs { test, seeds, output, parallel, reports, bundles } = args;
     test.check()?;
-    let text = test.scenario()?.to_string();
+    let text = test.build_scenario()?.to_string();
     // The name has a hash of the scenario, so that the replay commands that were printed for other flags stay valid.
     let hash = XxHash3_64::oneshot(text.as_bytes()) >> 40;
     let file = output.unwrap_or_else(|| format!("store/{}-{hash:06x}.toml", test.workload).into());

@@ -115,13 +115,13 @@ Examples:
 /// If the files cannot be generated or written, or exist already.
 pub(crate) fn run(args: &NewArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
     match &args.what {
-        NewWhat::Scenario(args) => scenario(args, registry, console),
-        NewWhat::System(args) => system(args, console),
+        NewWhat::Scenario(args) => write_scenario(args, registry, console),
+        NewWhat::System(args) => write_system(args, console),
         NewWhat::Workflows(args) => workflows::run(args, registry, console),
     }
 }
 
-fn scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
+fn write_scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
     let entry = registry.get(&args.system);
     // A system takes precedence over a preset of the same name.
     let preset = if entry.is_some() { None } else { programs::preset(&args.system) };
@@ -171,7 +171,7 @@ fn scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) 
     Ok(Exit::Passed)
 }
 
-fn system(args: &NewSystemArgs, console: &Console) -> Result<Exit> {
+fn write_system(args: &NewSystemArgs, console: &Console) -> Result<Exit> {
     let NewSystemArgs { name, directory, .. } = args;
     if !system::is_name(name) {
         let help = "the name is also used for the crate, so use lower-case letters, digits and `_`, as in my_lock, and \

@@ -37,7 +37,8 @@ pub(crate) struct ServerArgs {
     pub command: Vec<String>,
 }
 
-fn file(directory: &Dir<'static>, name: &str) -> Option<&'static str> {
+/// The text of the embedded file that has this name, apart from its extension.
+fn embedded_text(directory: &Dir<'static>, name: &str) -> Option<&'static str> {
     directory.files().find(|file| file.path().file_stem().is_some_and(|stem| stem == name))?.contents_utf8()
 }
 
@@ -49,7 +50,7 @@ pub(super) fn presets() -> impl Iterator<Item = &'static str> {
 /// The text of a preset, if there is one of this name.
 pub(super) fn preset(name: &str) -> Option<String> {
     let directories: Vec<PathBuf> = env::split_paths(&env::var_os("PATH").unwrap_or_default()).collect();
-    file(&PRESETS, name).map(|preset| with_date(&relocate(preset, &directories)))
+    embedded_text(&PRESETS, name).map(|preset| with_date(&relocate(preset, &directories)))
 }
 
 /// Adapts a preset, which has the paths of Debian, to an installation elsewhere in `PATH`, such as one of conda.
@@ -114,7 +115,7 @@ pub(super) fn text(server: &ServerArgs) -> Result<String> {
     let client = server.client.as_deref().unwrap_or("connect");
     let program =
         || format!("command = {}\nargs = [\"server-0:{port}\", \"{{name}}\"]\nhistory.model = \"kv\"", quoted(client));
-    let client = file(&CLIENTS, client).map_or_else(program, |keys| keys.trim_end().to_owned());
+    let client = embedded_text(&CLIENTS, client).map_or_else(program, |keys| keys.trim_end().to_owned());
     let text = with_date(include_str!("../../../template/programs.toml.in"))
         .replace("$CLIENT", &client)
         .replace("$PORT", &port.to_string());

@@ -25,9 +25,13 @@ pub(super) fn page(summary: &Summary) -> String {
     let mut page = Page(heading(summary));
     page.harness_trouble(summary);
     page.failures(summary);
-    page.planted("Planted bugs", &summary.planted);
-    page.planted("Canaries", &summary.canaries);
-    page.table("Scenarios", ["scenario", "runs", "pass", "fail", "unknown"], summary.scenarios.iter().map(scenario));
+    page.add_searches("Planted bugs", &summary.planted);
+    page.add_searches("Canaries", &summary.canaries);
+    page.table(
+        "Scenarios",
+        ["scenario", "runs", "pass", "fail", "unknown"],
+        summary.scenarios.iter().map(scenario_cells),
+    );
     page.section("Crash states", "\n", summary.crash_states.iter().map(|states| listed(states.to_string())));
     page.caveats(summary);
     let unmatched = summary.scenarios.iter().flat_map(|row| {
@@ -77,7 +81,11 @@ impl Page {
 
     /// The bugs, and all else that fails a sweep.
     fn failures(&mut self, summary: &Summary) {
-        self.section(&findings(&summary.failures, 0), "", summary.failures.iter().map(|failure| bug(failure, summary)));
+        self.section(
+            &findings(&summary.failures, 0),
+            "",
+            summary.failures.iter().map(|failure| describe_bug(failure, summary)),
+        );
 
         let unmet = |unmet: &Unmet| [&unmet.scenario, &unmet.explanation, &unmet.replay].map(|cell| code(cell));
         let head = ["scenario", "expectation", "sweep"];
@@ -130,7 +138,7 @@ impl Page {
         }
     }
 
-    fn planted(&mut self, title: &str, searches: &[Search]) {
+    fn add_searches(&mut self, title: &str, searches: &[Search]) {
         let rows = searches.iter().map(|search| {
             let (found, by) = match (search.after_seeds, &search.first) {
                 (Some(seeds), Some(hit)) => (format!("after {}", count(seeds, "seed")), code(&hit.replay)),
@@ -154,7 +162,7 @@ impl Page {
     }
 }
 
-fn bug(failure: &Failure, summary: &Summary) -> String {
+fn describe_bug(failure: &Failure, summary: &Summary) -> String {
     let Failure { system, scenario, seed, .. } = failure;
     let place =
         format!("{}; the shortest is {} seed {seed}{}", count(failure.count, "run"), code(scenario), at(failure));
@@ -194,7 +202,7 @@ fn excerpt(text: &str) -> String {
     block("text", &text.lines().take(MAX_LINES).chain(more).collect::<Vec<_>>().join("\n"))
 }
 
-fn scenario(ScenarioRow { swept, counts, .. }: &ScenarioRow) -> [String; 5] {
+fn scenario_cells(ScenarioRow { swept, counts, .. }: &ScenarioRow) -> [String; 5] {
     let [runs, passed, failed, unknown] =
         [counts.runs, counts.passed, counts.failed, counts.unknown].map(|n| n.to_string());
     [code(&swept.path), runs, passed, failed, unknown]

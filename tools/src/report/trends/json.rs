@@ -25,12 +25,12 @@ fn commit(commit: &Commit) -> Value {
     json!({
         "commit": commit.id,
         "time": commit.id.time,
-        "sweeps": commit.sweeps.iter().map(sweep).collect::<Value>(),
+        "sweeps": commit.sweeps.iter().map(sweep_to_json).collect::<Value>(),
         "systems": commit.measured(),
     })
 }
 
-fn sweep(sweep: &Record) -> Value {
+fn sweep_to_json(sweep: &Record) -> Value {
     json!({
         "name": sweep.sweep,
         "began_ms": sweep.began_ms,

@@ -71,7 +71,7 @@ fn bugs(trends: &Trends) -> String {
         let mut rows = Vec::new();
         for it in bugs.iter().take(MAX_BUGS) {
             let is_open = shown < OPEN_BUGS && matches!(it.state, State::New | State::Back);
-            rows.push(bug(it, &trends.commits, is_open));
+            rows.push(render_bug(it, &trends.commits, is_open));
             shown += 1;
         }
         if bugs.len() > MAX_BUGS {
@@ -87,7 +87,7 @@ fn bugs(trends: &Trends) -> String {
     section("bugs", "Bugs", &format!("by commit, from the oldest: {keys}"), &body)
 }
 
-fn bug(bug: &Bug, commits: &[Commit], is_open: bool) -> String {
+fn render_bug(bug: &Bug, commits: &[Commit], is_open: bool) -> String {
     let state = words::state(bug.state);
     let open = if is_open { " open" } else { "" };
     let signature = escaped(&text::signature(&bug.signature));

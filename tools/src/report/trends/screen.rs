@@ -16,7 +16,7 @@ const MAX_WARNINGS: usize = 5;
 /// The most urgent bugs, and what needs attention.
 pub(crate) fn text(trends: &Trends) -> String {
     let mut text = format!("{}\n", words::extent(trends));
-    text.extend(trends.bugs.iter().take(MAX_BUGS).map(bug));
+    text.extend(trends.bugs.iter().take(MAX_BUGS).map(describe_bug));
     if trends.bugs.len() > MAX_BUGS {
         let more = trends.bugs.len() - MAX_BUGS;
         text += &format!("\nand {more} more in the HTML report\n");
@@ -30,7 +30,7 @@ pub(crate) fn text(trends: &Trends) -> String {
     text + &format!("\n{}", tally.bold())
 }
 
-fn bug(bug: &Bug) -> String {
+fn describe_bug(bug: &Bug) -> String {
     let state = format!("{:<7}", words::state(bug.state));
     let state = match bug.state {
         State::New | State::Back => state.red().bold().to_string(),

@@ -117,7 +117,7 @@ impl ExecutableCoverage {
     /// Relates the blocks that runs have reached to the map of their executable.
     pub(crate) fn new(name: String, map: &CodeMap, reached: &ReachedBlocks) -> ExecutableCoverage {
         let project = Project::of(map);
-        let is_own = |file: &SourceFile| project.as_ref().is_none_or(|project| project.has(&file.path));
+        let is_own = |file: &SourceFile| project.as_ref().is_none_or(|project| project.owns(&file.path));
         let mut by_file = Vec::from_iter(map.files.iter().map(|file| FileCoverage::new(file, reached, is_own(file))));
 
         let mut whole = Group::default();

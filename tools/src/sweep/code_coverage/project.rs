@@ -27,7 +27,7 @@ impl Project {
         let project = Project::around(main)?;
 
         // The deepest directory that still contains all these files is the most precise name for the project.
-        let own = Vec::from_iter(map.files.iter().filter(|file| project.has(&file.path)));
+        let own = Vec::from_iter(map.files.iter().filter(|file| project.owns(&file.path)));
         let mut directories = main.rmatch_indices('/').map(|(at, _)| &main[..=at]);
         let directory = directories.find(|directory| own.iter().all(|file| file.path.starts_with(directory)))?;
         Some(Project { directory: directory.to_owned() })
@@ -39,11 +39,11 @@ impl Project {
         let slashes = main.match_indices('/').map(|(at, _)| at).filter(|at| *at > 0);
         let end = slashes.take(2).last()?;
         let project = Project { directory: main[..=end].to_owned() };
-        project.has(main).then_some(project)
+        project.owns(main).then_some(project)
     }
 
     /// Whether a source file seems to be the program's own.
-    pub(super) fn has(&self, path: &str) -> bool {
+    pub(super) fn owns(&self, path: &str) -> bool {
         path.starts_with(&self.directory) && !FOREIGN.iter().any(|part| path.contains(part))
     }
 }
@@ -61,7 +61,7 @@ mod tests {
             ("/src/main.c", "/src/wal/wal.c", "/usr/include/stdio.h"),
         ] {
             let project = Project::around(main).unwrap();
-            assert!(project.has(own) && !project.has(foreign), "{main}");
+            assert!(project.owns(own) && !project.owns(foreign), "{main}");
         }
         assert!(Project::around("main.c").is_none() && Project::around("/a/vendor/b/main.go").is_none());
     }

@@ -85,7 +85,11 @@ fn systems(summary: &Summary) -> BTreeMap<String, System> {
     // A scenario whose runs all tested nothing is left out, like one that did not run.
     for row in summary.scenarios.iter().filter(|row| row.counts.runs > row.vacuous_runs()) {
         let is_alone = !summary.scenarios.iter().any(|other| other.system == row.system && other.path != row.path);
-        systems.entry(row.system.clone()).or_default().scenarios.insert(row.path.clone(), scenario(row, is_alone));
+        systems
+            .entry(row.system.clone())
+            .or_default()
+            .scenarios
+            .insert(row.path.clone(), record_scenario(row, is_alone));
     }
     for (name, system) in &mut systems {
         system.metrics = metrics(&summary.systems[name].metrics);
@@ -114,7 +118,7 @@ fn systems(summary: &Summary) -> BTreeMap<String, System> {
 
 /// The record of one scenario. `is_alone` says that the sweep has no other scenario of its system, in which case it
 /// cannot tell whether the scenario is redundant.
-fn scenario(row: &ScenarioRow, is_alone: bool) -> Scenario {
+fn record_scenario(row: &ScenarioRow, is_alone: bool) -> Scenario {
     let known = row.counters.keys().filter_map(|name| name.strip_prefix(KNOWN)).map(record::key);
     // A run that tested nothing is not evidence that a bug is fixed.
     let runs = row.counts.runs - row.vacuous_runs();

@@ -57,7 +57,7 @@ pub(crate) enum State<T> {
 }
 
 impl SweepDirectory {
-    fn file(&self, index: u64, extension: &str) -> PathBuf {
+    fn shard_file(&self, index: u64, extension: &str) -> PathBuf {
         self.path.join(format!("{index}.{extension}"))
     }
 
@@ -96,12 +96,12 @@ impl SweepDirectory {
         let head = Head { sweep: self.name.clone(), index, counts: totals.counts, bugs };
         let mut gzip = GzEncoder::new(Vec::new(), Compression::default());
         gzip.write_all(&bincode::options().serialize(&(head, totals))?)?;
-        let file = self.file(index, extension);
+        let file = self.shard_file(index, extension);
         files::replace(&file, gzip.finish()?)
             .with_context(|| format!("cannot write the results to `{}`", file.display()))?;
         if extension == DONE {
             // If the partial file cannot be removed, the final one still takes precedence.
-            let _ = fs::remove_file(self.file(index, PART));
+            let _ = fs::remove_file(self.shard_file(index, PART));
         }
         Ok(())
     }
@@ -113,7 +113,7 @@ impl SweepDirectory {
     /// If one cannot be removed.
     pub(crate) fn discard(&self, index: u64) -> Result<()> {
         for extension in [DONE, PART] {
-            let file = self.file(index, extension);
+            let file = self.shard_file(index, extension);
             if let Err(error) = fs::remove_file(&file)
                 && error.kind() != ErrorKind::NotFound
             {
@@ -151,7 +151,7 @@ impl SweepDirectory {
         // A shard that ends writes its final file before it removes the partial one. Reading them in this order thus
         // finds at least one of them, even if the shard ends meanwhile.
         for extension in [PART, DONE] {
-            let file = self.file(index, extension);
+            let file = self.shard_file(index, extension);
             let (head, value) = match File::open(&file).map(GzDecoder::new).map(&decode) {
                 Err(error) if error.kind() == ErrorKind::NotFound => continue,
                 Err(error) => return Err(unreadable(&file, &error)),

@@ -107,13 +107,14 @@ pub(crate) fn all(commits: &[Commit]) -> Vec<Bug> {
             }
         }
     }
-    let mut bugs: Vec<Bug> = sightings.into_iter().map(|(name, sightings)| bug(commits, name, &sightings)).collect();
+    let mut bugs: Vec<Bug> =
+        sightings.into_iter().map(|(name, sightings)| derive_bug(commits, name, &sightings)).collect();
     bugs.sort_by_key(|bug| (bug.state, std::cmp::Reverse(bug.last_commit.index)));
     bugs
 }
 
 /// Derives the state of one bug. Its `sightings` each have the index of their commit, and are sorted by it.
-fn bug(commits: &[Commit], (system, signature): (&str, &str), sightings: &[(usize, &Sighting)]) -> Bug {
+fn derive_bug(commits: &[Commit], (system, signature): (&str, &str), sightings: &[(usize, &Sighting)]) -> Bug {
     let paths = sightings.iter().flat_map(|(_, sighting)| sighting.scenarios.keys().map(String::as_str));
     let paths: BTreeSet<&str> = paths.collect();
     let all: Vec<Track<'_>> = paths.into_iter().map(|path| Track::new(commits, system, signature, path)).collect();

@@ -36,8 +36,8 @@ pub(super) fn sections(summary: &Summary, width: usize, is_verbose: bool) -> Vec
         unmet(&summary.unmet, width, limit(MAX_UNMET)),
         vacuous(summary, width, limit(MAX_UNMET)),
         drifted(&summary.drifted, limit(MAX_UNMET)),
-        planted("planted bugs", &summary.planted),
-        planted("canaries", &summary.canaries),
+        describe_searches("planted bugs", &summary.planted),
+        describe_searches("canaries", &summary.canaries),
         harness(summary, limit(MAX_HARNESS_FAILURES)),
     ]
 }
@@ -49,7 +49,7 @@ fn bugs(summary: &Summary, width: usize, full: usize, most: usize) -> String {
         return String::new();
     }
     let mut text = format!("{}\n", findings(failures, 0).red().bold());
-    text.extend(failures.iter().take(full).map(|failure| bug(failure, summary, width)));
+    text.extend(failures.iter().take(full).map(|failure| describe_bug(failure, summary, width)));
     if failures.len() > full {
         text += "\n";
         for failure in failures.iter().take(most).skip(full) {
@@ -71,7 +71,7 @@ fn title(failure: &Failure, summary: &Summary) -> String {
     format!("  {}  {}, {how_often}{since}\n", name.red().bold(), failure.system)
 }
 
-fn bug(failure: &Failure, summary: &Summary, width: usize) -> String {
+fn describe_bug(failure: &Failure, summary: &Summary, width: usize) -> String {
     let Failure { kind, scenario, seed, .. } = failure;
     let at = failure.at_ns.map_or(String::new(), |at_ns| format!(" at {}", Stamp(at_ns)));
     let place = format!("{}{scenario} seed {seed}{at}", if failure.count > 1 { "shortest: " } else { "" });
@@ -166,7 +166,7 @@ fn drifted(all: &[Drift], most: usize) -> String {
     text + "  if the change of behaviour is intended, repeat the sweep with --refresh\n"
 }
 
-fn planted(title: &str, searches: &[Search]) -> String {
+fn describe_searches(title: &str, searches: &[Search]) -> String {
     if searches.is_empty() {
         return String::new();
     }
