@@ -70,24 +70,35 @@ impl Timers {
         self.all.borrow().values().any(|timer| timer.countdown.is_running())
     }
 
-    /// Lets the timer of a signal that has just been dequeued fire again, and stores the timer's overrun in the signal.
+    /// Lets the timers of a signal that has just been dequeued fire again. The signal of a POSIX timer also gets that
+    /// timer's overrun.
     pub(super) fn rearm_for_dequeued(&self, info: &mut SigInfo) {
-        let id = match (info.timer_id(), info.signal) {
-            (Some(id), _) => TimerId::Posix(id),
-            (_, libc::SIGALRM) => TimerId::Interval(ITIMER_REAL),
-            (_, libc::SIGVTALRM) => TimerId::Interval(ITIMER_VIRTUAL),
-            (_, libc::SIGPROF) => TimerId::Interval(ITIMER_PROF),
-            _ => return,
-        };
-        let all = self.all.borrow();
-        let Some(timer) = all.get(&id).filter(|timer| timer.countdown.has_fired()) else { return };
-        let expirations = timer.rearm();
-        // The signal itself stands for the first expiration. The overrun is capped at `DELAYTIMER_MAX`: see
-        // timer_getoverrun(2).
-        timer.overrun.set(expirations.saturating_sub(1).min(i32::MAX as u64) as u32);
-        if info.code == libc::SI_TIMER {
+        if let Some(id) = info.timer_id()
+            && let Some(timer) = self.fired(TimerId::Posix(id))
+        {
+            let expirations = timer.rearm();
+            // The signal itself stands for the first expiration. The overrun is capped at `DELAYTIMER_MAX`: see
+            // timer_getoverrun(2).
+            timer.overrun.set(expirations.saturating_sub(1).min(i32::MAX as u64) as u32);
             info.set_overrun(timer.overrun.get());
         }
+
+        // The signal of an interval timer is dropped if the same signal is pending already. So any instance of that
+        // signal arms the timer again, whoever has sent it.
+        let which = match info.signal {
+            libc::SIGALRM => ITIMER_REAL,
+            libc::SIGVTALRM => ITIMER_VIRTUAL,
+            libc::SIGPROF => ITIMER_PROF,
+            _ => return,
+        };
+        if let Some(timer) = self.fired(TimerId::Interval(which)) {
+            timer.rearm();
+        }
+    }
+
+    /// The timer with an id, if it has fired and has not been armed again.
+    fn fired(&self, id: TimerId) -> Option<Rc<SignalTimer>> {
+        self.all.borrow().get(&id).filter(|timer| timer.countdown.has_fired()).cloned()
     }
 
     /// Lets the timers of a signal that has been ignored until now fire again.
