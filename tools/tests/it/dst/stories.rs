@@ -84,6 +84,12 @@ fn a_story_has_the_faults_the_roles_the_data_and_the_unusual_lines() {
 }
 
 #[test]
+fn the_legend_has_a_node_that_never_sent_anything() {
+    let story = story(&failover().replace("failover of 10.0.0.2", "failover of 10.0.0.2 by 10.0.0.1"));
+    assert_in_order(&story, &["10.0.0.1 is monitor-0, 10.0.0.2 is server-0"]);
+}
+
+#[test]
 fn the_missed_write_is_marked_in_each_model() {
     let cases = [
         ("model = 'register'", "op write 1; op cas '[1 2]'; op read nil 1", "cas { value: [1, 2] }"),
