@@ -1,6 +1,10 @@
-//! Open directories. As on Linux, a descriptor keeps referring to the same directory if that is renamed.
+//! Open directories. As on Linux, a descriptor keeps referring to the same directory of the disk if that is renamed.
+//!
+//! A directory off the disk is known only by its path. If it is in the lower layer, it is copied to the disk before it
+//! can be renamed, and its descriptors are then [bound to the copy](Directory::bind_to_copy). A directory in `/dev/shm`
+//! has no such copy, so its descriptors do not follow a rename.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
 use seedbed_core::api::fs::{Metadata, names};
 use seedbed_core::devices::disk::{Caller, DirNo, Entry, Follow, ROOT};
@@ -21,6 +25,8 @@ pub(crate) enum Place {
 #[derive(Clone)]
 pub(crate) struct Directory {
     place: Place,
+    /// The copy on the disk of a directory that was opened off the disk, once it has been bound to that copy.
+    copy: Cell<Option<DirNo>>,
     /// A snapshot of the entries, taken whenever the directory is read from its beginning.
     pub entries: RefCell<Vec<Dirent>>,
 }
@@ -43,7 +49,7 @@ impl Default for Directory {
 
 impl Directory {
     pub(crate) fn on_disk(number: DirNo) -> Directory {
-        Directory { place: Place::Disk(number), entries: RefCell::default() }
+        Directory { place: Place::Disk(number), copy: Cell::new(None), entries: RefCell::default() }
     }
 
     pub(crate) fn off_disk(path: String, metadata: Metadata) -> Directory {
@@ -52,9 +58,11 @@ impl Directory {
 
     /// The current path of the directory, without the leading `/`. Fails with `ENOENT` if it has been removed.
     pub(crate) fn path(&self) -> Result<String> {
-        match &self.place {
-            Place::Disk(number) => world::with(|world| world.disk().namespace().path_of(*number)).ok_or(ENOENT),
-            Place::OffDisk(path, _) => Ok(path.clone()),
+        match (&self.place, self.copy.get()) {
+            (&Place::Disk(number), _) | (Place::OffDisk(..), Some(number)) => {
+                world::with(|world| world.disk().namespace().path_of(number)).ok_or(ENOENT)
+            }
+            (Place::OffDisk(path, _), None) => Ok(path.clone()),
         }
     }
 
@@ -73,12 +81,20 @@ impl Directory {
     /// A directory of the lower layer is copied to the disk when a file is created in it. A descriptor that was opened
     /// earlier must then refer to the copy, so that its fsync(2) makes the new file durable.
     pub(crate) fn number(&self) -> Option<DirNo> {
-        match &self.place {
-            Place::Disk(number) => Some(*number),
-            Place::OffDisk(path, _) => world::with(|world| {
+        match (&self.place, self.copy.get()) {
+            (&Place::Disk(number), _) | (Place::OffDisk(..), Some(number)) => Some(number),
+            (Place::OffDisk(path, _), None) => world::with(|world| {
                 let copy = world.disk().namespace().walk(ROOT, path, Follow::Never, Caller::default());
                 copy.and_then(|copy| copy.directory()).ok()
             }),
+        }
+    }
+
+    /// If the directory has been copied to the disk since it was opened, identifies it by that copy from now on, and no
+    /// longer by its path.
+    pub(crate) fn bind_to_copy(&self) {
+        if let Place::OffDisk(..) = self.place {
+            self.copy.set(self.number());
         }
     }
 

@@ -84,3 +84,17 @@ pub(crate) fn copy_entries(thread: &Thread, dir: DirNo, depth: usize) -> Result<
     }
     Ok(())
 }
+
+/// Binds the open directories and the working directories of all processes of the node to their copies on the disk.
+/// This must precede the move or removal of a directory, after which their paths would no longer lead to the copies.
+/// It misses a descriptor that is only in flight on a Unix socket.
+pub(crate) fn bind_open_directories(thread: &Thread) {
+    for process in thread.process.table().select(|_| true) {
+        process.fs.directory.borrow().bind_to_copy();
+        for (_, file) in process.descriptors.borrow().files() {
+            if let Ok(directory) = file.directory() {
+                directory.bind_to_copy();
+            }
+        }
+    }
+}

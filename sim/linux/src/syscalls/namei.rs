@@ -11,7 +11,7 @@ use seedbed_core::devices::disk::{Dentry, Follow, Rename, path_to_bytes};
 use crate::abi::errno::*;
 use crate::abi::{Fd, Ptr, Result, require};
 use crate::fd::tmpfs::Tmpfs;
-use crate::paths::copy_up::{copy_entries, writable};
+use crate::paths::copy_up::{bind_open_directories, copy_entries, writable};
 use crate::paths::{Name, PathArg, Resolved, of_descriptor, read_path};
 use crate::process::Thread;
 
@@ -102,6 +102,7 @@ pub(super) async fn unlinkat(thread: &Thread, name: PathArg, flags: i32) -> Resu
     // decide.
     if let Ok(dir) = dentry.directory() {
         copy_entries(thread, dir, 1)?;
+        bind_open_directories(thread);
     }
     if removes_directory {
         names::rmdir(&dentry).await?;
@@ -129,6 +130,7 @@ pub(super) async fn renameat(thread: &Thread, from: PathArg, to: PathArg, flags:
     // disk first.
     for dir in [&from, &to].into_iter().flat_map(Dentry::directory) {
         copy_entries(thread, dir, usize::MAX)?;
+        bind_open_directories(thread);
     }
     Ok(names::rename(&from, &to, how).await?)
 }

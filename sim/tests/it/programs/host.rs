@@ -129,6 +129,16 @@ fn changes_to_a_root_directory_are_on_the_disk_and_need_a_sync() {
 }
 
 #[test]
+fn an_open_directory_of_the_lower_layer_follows_a_rename() {
+    let root = tempfile::tempdir().unwrap();
+    root_with_commands(root.path());
+    // The working directory is moved itself, and the directory of descriptor 3 moves with its parent.
+    let line = "cd /etc/app; exec 3</var/lib/app; mv /etc/app /etc/moved; mv /var/lib /var/moved; \
+                cat one /proc/self/fd/3/kept; echo new >new; cat /etc/moved/new";
+    assert_eq!(lines(&Program::new("sh").args(["-c", line]).root(root.path())), ["1", "3", "new"]);
+}
+
+#[test]
 fn an_image_of_a_disk_keeps_links_and_removals() {
     let prepare = shell("echo a >f; ln f hard; ln -s f soft; mkfifo fifo; rm /usr/bin/env");
     let capture = async || {
