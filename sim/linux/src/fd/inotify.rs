@@ -19,6 +19,9 @@ const MAX_QUEUED: usize = 16_384;
 /// The size of `struct inotify_event` without its name. The name is padded to a multiple of that.
 const HEADER: usize = 16;
 
+/// The watch descriptor of `IN_Q_OVERFLOW`, which belongs to no watch.
+const NO_WATCH: i32 = -1;
+
 /// The inotify instances of a node.
 #[derive(Default)]
 pub(crate) struct Instances {
@@ -131,6 +134,8 @@ pub(crate) struct Inotify {
     last_descriptor: Cell<i32>,
     /// The queued events, each encoded as a `struct inotify_event`.
     unread: RefCell<VecDeque<Vec<u8>>>,
+    /// Whether `IN_Q_OVERFLOW` is among them.
+    has_overflowed: Cell<bool>,
     queue: WaitQueue,
 }
 
@@ -182,15 +187,16 @@ impl Inotify {
 
     fn push(&self, descriptor: i32, mask: u32, cookie: u32, name: &str) {
         let mut unread = self.unread.borrow_mut();
-        let event = if unread.len() < MAX_QUEUED {
-            encode(descriptor, mask, cookie, name)
-        } else {
-            encode(-1, IN_Q_OVERFLOW, 0, "")
-        };
-        // Linux merges an event with the last unread one if the two are equal. So a full queue gets only one
-        // `IN_Q_OVERFLOW`.
-        if unread.back() != Some(&event) {
-            unread.push_back(event);
+        if unread.len() < MAX_QUEUED {
+            // Linux merges an event with the last unread one if the two are equal.
+            let event = encode(descriptor, mask, cookie, name);
+            if unread.back() != Some(&event) {
+                unread.push_back(event);
+            }
+        } else if !self.has_overflowed.get() {
+            // Linux has a single overflow event for each instance, which is queued again only after it has been read.
+            self.has_overflowed.set(true);
+            unread.push_back(encode(NO_WATCH, IN_Q_OVERFLOW, 0, ""));
         }
         drop(unread);
         announce(&self.queue, IN);
@@ -218,6 +224,9 @@ impl Stream for Rc<Inotify> {
         let first = unread.front().ok_or(EAGAIN)?;
         require(first.len() <= limit, EINVAL)?;
         while let Some(event) = unread.pop_front_if(|event| into.len() + event.len() <= end) {
+            if event.starts_with(NO_WATCH.as_bytes()) {
+                self.has_overflowed.set(false);
+            }
             into.extend(event);
         }
         Ok(())

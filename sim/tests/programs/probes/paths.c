@@ -58,6 +58,30 @@ CASE(inotify_checks_its_arguments) {
     R(inotify_rm_watch(instance, 1));
 }
 
+/* Queues IN_IGNORED for this many different watches. */
+static void queue_events(int instance, int number) {
+    while (number--)
+        inotify_rm_watch(instance, inotify_add_watch(instance, ".", IN_MODIFY));
+}
+
+/* Reads all events, which have no names, and prints their number and that of the overflows among them. */
+static void count_overflows(int instance) {
+    int number = read(instance, buf, 1 << 20) / sizeof(struct inotify_event), overflows = 0;
+    for (int index = 0; index < number; index++)
+        overflows += ((struct inotify_event *)buf)[index].mask == IN_Q_OVERFLOW;
+    P("%d %d", number, overflows);
+}
+
+CASE(inotify_queues_one_overflow_at_a_time) {
+    int instance = inotify_init1(IN_NONBLOCK);
+    queue_events(instance, 16400);
+    R(read(instance, buf, 2 * sizeof(struct inotify_event)));
+    queue_events(instance, 2);
+    count_overflows(instance);
+    queue_events(instance, 16400);
+    count_overflows(instance);
+}
+
 static void open_restricted(int dir, const char *path, long flags, long resolve) {
     OK(syscall(SYS_openat2, dir, path, &(struct open_how){.flags = flags, .resolve = resolve}, sizeof(struct open_how)));
 }
