@@ -14,6 +14,7 @@ use seedbed::{ListedPreemption, Outcome, Reseed, Time};
 
 use crate::analysis::failing::FailingRun;
 use crate::base::exit::BadInput;
+use crate::base::text;
 use crate::exec::batch::Batch;
 use crate::exec::subject::Subject;
 use crate::exec::worker::Run;
@@ -70,7 +71,7 @@ pub(crate) fn find<'a>(subject: &Subject<'a>, failing: &FailingRun, batch: &Batc
         _ => ControlFlow::Continue(()),
     })?;
     let Some(nth) = found else {
-        let explain = replay.replacen("replay", "explain", 1);
+        let explain = text::with_subcommand(&replay, "explain");
         let help = format!("see when the failure became inevitable: {explain} --likelihood --text");
         return Err(BadInput::error(format!("none of {} similar runs passes", runs.len()), help));
     };

@@ -46,6 +46,12 @@ pub(crate) fn replay_line(scenario: &str, seed: u64, planted: &[String]) -> Stri
     format!("{} replay {} {seed}{}", dst(), quoted(scenario), planted_flags(planted))
 }
 
+/// Turns the command that replays a run into one that applies another subcommand to that run. Only a whole word is
+/// replaced, since the line may begin with the path of this program.
+pub(crate) fn with_subcommand(replay_line: &str, subcommand: &str) -> String {
+    replay_line.replacen(" replay ", &format!(" {subcommand} "), 1)
+}
+
 /// The flags that switch planted bugs on, each with a space before it.
 pub(crate) fn planted_flags(planted: &[String]) -> String {
     planted.iter().map(|name| format!(" --planted {}", quoted(name))).collect()
@@ -143,6 +149,13 @@ mod tests {
     #[test]
     fn consecutive_numbers_are_a_range() {
         assert_eq!(ranges(&[1, 2, 3, 7, 9, 10]), "1-3,7,9-10");
+    }
+
+    #[test]
+    fn only_the_subcommand_of_a_replay_line_is_replaced() {
+        let line = "/srv/replay/dst replay replay.toml 1";
+        assert_eq!(with_subcommand(line, "explain"), "/srv/replay/dst explain replay.toml 1");
+        assert_eq!(with_subcommand("./harness replay a.toml 1", "shrink"), "./harness shrink a.toml 1");
     }
 
     #[test]

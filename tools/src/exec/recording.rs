@@ -9,6 +9,7 @@ use seedbed::trace::{Kind, Payload, Record, Recorder};
 use seedbed::{DynSystem, Failure, Report, RunOptions};
 
 use crate::base::exit::BadScenarios;
+use crate::base::text;
 use crate::exec::window::Window;
 use crate::exec::worker::task::{self, Task};
 
@@ -70,7 +71,7 @@ impl Recording {
 
     /// The command line that applies a subcommand, such as `replay`, to this run.
     pub(crate) fn command(&self, subcommand: &str) -> String {
-        self.replay.replacen("replay", subcommand, 1)
+        text::with_subcommand(&self.replay, subcommand)
     }
 
     /// The run's failure, even if the scenario declares it.

@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::bugs::Bug;
 use super::definition::Swept;
 use crate::analysis::file_systems::FileSystems;
+use crate::base::text;
 
 /// A distinct bug.
 #[derive(Clone, Debug, Serialize)]
@@ -72,7 +73,7 @@ impl Failure {
     /// verdict, or has only missed an expectation.
     pub(crate) fn shrink(&self) -> Option<String> {
         let is_bug = !self.kind.ends_process() && !self.kind.is_inconclusive() && self.kind.counter().is_none();
-        (self.repeats && is_bug).then(|| self.replay.replacen("dst replay ", "dst shrink ", 1))
+        (self.repeats && is_bug).then(|| text::with_subcommand(&self.replay, "shrink"))
     }
 
     /// The command that replays the run, or a note that the run is not reproducible.
