@@ -273,7 +273,7 @@ fn is_only_in_lower_layer(thread: &Thread, dentry: &Dentry) -> bool {
 }
 
 /// Walks a path through all three layers. The path of the result is normalized, and has no links. The exception is a
-/// [magic link](generated::is_magic_link) in the last component, which the caller must follow.
+/// [link to an open file](generated::is_link_to_open_file) in the last component, which the caller must follow.
 fn locate(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Dentry> {
     let (dir, from_dir) = start_of(thread, at, path)?;
     let mut dentry = walk(thread, dir, &from_dir, follow)?;
@@ -309,7 +309,7 @@ fn find_detour(thread: &Thread, dentry: &Dentry, follows_last: bool) -> Option<D
         let here = normalize(&path[..path.len() - rest.len()]);
         let next = rest.trim_start_matches('/');
         let is_last = next.is_empty();
-        let is_followed = !is_last || (follows_last && !generated::is_magic_link(&here));
+        let is_followed = !is_last || (follows_last && !generated::is_link_to_open_file(&here));
         if is_followed && let Some(target) = link_at(thread, &here) {
             return Some(Detour::Link(follow_link(&here, &target, rest)));
         }

@@ -106,6 +106,17 @@ CASE(openat2_restricts_lookups) {
     open_restricted(top, "file", 1L << 40, 0);
 }
 
+CASE(openat2_knows_cwd_and_root_as_magic_links) {
+    close(file("file", 'x', 1));
+    int self = open("/proc/self", O_RDONLY);
+    const char *paths[] = {"cwd", "cwd/file", "root"};
+    for (long *resolve = (long[]){RESOLVE_NO_MAGICLINKS, RESOLVE_BENEATH, RESOLVE_IN_ROOT, 0}; *resolve; resolve++)
+        for (int index = 0; index < 3; index++)
+            open_restricted(self, paths[index], O_RDONLY, *resolve);
+    open_restricted(self, "cwd", O_RDONLY | O_DIRECTORY, 0);
+    open_restricted(self, "cwd/file", O_RDONLY, 0);
+}
+
 CASE(shared_memory_is_a_whole_file_system) {
     char directory[] = "/dev/shm/probe-XXXXXX";
     R(chdir(mkdtemp(directory)));

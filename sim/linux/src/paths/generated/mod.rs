@@ -151,9 +151,16 @@ pub(super) fn names(thread: &Thread, directory: &str) -> Vec<String> {
     fixed.chain(process::names(thread, directory)).collect()
 }
 
-/// Whether a path is what symlink(7) calls a magic link: one that leads directly to an open file or to the executable,
-/// even if that has no path.
+/// Whether a link is what symlink(7) calls a magic link: one in `/proc/PID` that leads directly to a file or a
+/// directory of the process.
 pub(crate) fn is_magic_link(path: &str) -> bool {
+    let is_link_to_directory = path.starts_with("proc/") && (path.ends_with("/cwd") || path.ends_with("/root"));
+    is_link_to_directory || is_link_to_open_file(path)
+}
+
+/// Whether a link leads to an open file or to the executable. Such a file may have no path, so the link cannot be
+/// followed by its text.
+pub(super) fn is_link_to_open_file(path: &str) -> bool {
     descriptor_in(path).is_some() || (path.starts_with("proc/") && path.ends_with("/exe"))
 }
 
