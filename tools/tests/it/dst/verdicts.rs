@@ -129,10 +129,19 @@ impl Row {
 
     /// Sweeps a scenario of this row. An error says what is wrong with the verdict.
     fn check(&self, scenario: &Table, is_defect: bool) -> Result<(), String> {
+        // One run proves that a bug is found, and most are found by the first. Any other verdict needs all seeds.
+        let is_bug = is_defect && self.expect.as_ref().is_some_and(|signature| !signature.starts_with("unknown:"));
+        if is_bug && self.check_seeds(scenario, is_defect, 1).is_ok() {
+            return Ok(());
+        }
+        self.check_seeds(scenario, is_defect, self.seeds.unwrap_or(3))
+    }
+
+    fn check_seeds(&self, scenario: &Table, is_defect: bool, seeds: u64) -> Result<(), String> {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("row.toml");
         fs::write(&path, scenario.to_string()).unwrap();
-        let sweep = format!("sweep {} --seeds {} --jobs 1", path.display(), self.seeds.unwrap_or(3));
+        let sweep = format!("sweep {} --seeds {seeds} --jobs 1", path.display());
         let ended = dst(&format!("{sweep} --json"));
         let expected = match &self.expect {
             _ if !is_defect => Exit::Passed,
