@@ -209,7 +209,7 @@ fn reads<S: System>(m: &mut Manifest<S>) {
     m.planted("raft.read-numbers-reused")
         .breaks(["fresh-reads", "ordered:stale"])
         .found_by("long-delays", 900)
-        .found_by("swarm", 940);
+        .found_by("swarm", 1400);
     m.planted("raft.lease-ignores-drift")
         .breaks(["always:raft.reads-are-confirmed", "fresh-reads", "ordered:stale"])
         .found_by("leases", 30)

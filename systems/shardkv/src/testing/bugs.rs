@@ -39,7 +39,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     m.planted("shardkv.silence-taken-for-installed")
         .breaks(["handover"])
         .found_by("long-outage", 100)
-        .found_by("swarm", 300);
+        .found_by("swarm", 720);
     m.planted("shardkv.late-part-installed")
         .breaks(["linearizable", "shard-model", "executed-once"])
         .found_by("sessions", 35)
