@@ -19,11 +19,11 @@ dst=$(realpath "$DST")
 directory=$(mktemp -d)
 trap 'rm -rf "$directory"' EXIT
 cd "$directory"
-"$dst" shrink "$root/scenarios/primary_backup/swarm.toml" 35 --planted pb.stale-read -o small.toml
+"$dst" shrink "$root/scenarios/primary_backup/swarm.toml" 107 --planted pb.stale-read -o small.toml
 "$dst" explain small.toml
 
 # Zoom in on the write and the read that misses it; the times are nanoseconds.
-echo '<script>ready.then(() => page.timeline.show(1_200_000_000, 1_295_000_000))</script>' >>run.html
+echo '<script>ready.then(() => page.timeline.show(2_190_000_000, 2_410_000_000))</script>' >>run.html
 
 flags=(--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking
   --disable-component-update --disable-sync --disable-lcd-text --hide-scrollbars --user-data-dir="$directory/profile")
