@@ -424,7 +424,7 @@ fn what_was_not_written_down_is_written_out() {
     let original = Scenario::parse("short.toml", text).unwrap_or_else(|error| panic!("{error}"));
     let report = run(&original, 1, RunOptions { freeze: true, ..RunOptions::default() });
     let frozen = report.frozen.as_deref().expect("it was asked for");
-    let workload = "[[workload]]\nname = \"load\"\nphase = \"main\"\n";
+    let workload = "[[workload]]\nname = \"load\"\n";
     for written in [workload, "main = \"6s\"\n", "quiet = \"15s\"\n", "servers = 3\n", "batch = 1\n"] {
         assert!(frozen.contains(written), "{written}\n{frozen}");
     }

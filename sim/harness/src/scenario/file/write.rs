@@ -6,7 +6,7 @@
 use std::fmt::{self, Display, Formatter};
 
 use seedbed_core::base::{Phase, Time};
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use toml::ser::ValueSerializer;
 use toml::{Table, Value};
 
@@ -15,6 +15,9 @@ use crate::scenario::plan::{Every, Expect, Frozen, Replay};
 
 /// The longest value that shares one line with its key. With the key, such a line stays within 120 columns.
 const MAX_INLINE: usize = 80;
+
+/// The arguments that say what a fault strikes. They precede its other arguments, which are in alphabetical order.
+const LEADING_ARGUMENTS: [&str; 6] = ["name", "nodes", "groups", "from", "to", "on"];
 
 impl Display for ScenarioFile {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
@@ -86,9 +89,23 @@ impl Display for FaultEntry {
         write_optional(f, "delay", self.delay.map(time))?;
         write_optional(f, "for", self.lasts.map(duration))?;
         match self.what.get("one_of").and_then(Value::as_array) {
-            Some(alternatives) => f.write_str(&one_per_line("do.one_of", alternatives)),
-            None => f.write_str(&line("do", &self.what)),
+            Some(alternatives) => {
+                f.write_str(&one_per_line("do.one_of", &Vec::from_iter(alternatives.iter().map(TargetFirst))))
+            }
+            None => f.write_str(&line("do", &TargetFirst(&self.what.clone().into()))),
         }
+    }
+}
+
+/// A fault, or a part of one, that is serialized with the [`LEADING_ARGUMENTS`] first.
+struct TargetFirst<'a>(&'a Value);
+
+impl Serialize for TargetFirst<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Value::Table(table) = self.0 else { return self.0.serialize(serializer) };
+        let mut entries: Vec<_> = table.iter().map(|(key, value)| (key, TargetFirst(value))).collect();
+        entries.sort_by_key(|(key, _)| LEADING_ARGUMENTS.iter().position(|it| it == key).unwrap_or(usize::MAX));
+        serializer.collect_map(entries)
     }
 }
 
@@ -266,7 +283,7 @@ do = { crash = "self" }
 every = { draw = ["1s", "2s"] }
 do.one_of = [
   { pause = "leader" },
-  { kill = "leader" },
+  { one_way = { from = "leader", to = "client", in_flight = "drop" } },
 ]
 
 [expect]
