@@ -94,8 +94,8 @@ impl Summary {
             return None;
         }
         let explanation = format!(
-            "no fault was injected in {}, because the fault budget refused all {found}: raise `max_down` in [run], \
-             add nodes, or target other nodes; `dst replay` shows why each fault was refused",
+            "no fault was injected in {}, because all {found} were refused; `dst replay` shows why. If they exceed the \
+             fault budget, raise `max_down` in [run], add nodes, or target other nodes",
             text::count(runs, "run")
         );
         Some(Unmet {

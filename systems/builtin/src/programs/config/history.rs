@@ -28,6 +28,7 @@ pub(crate) struct CheckSettings {
     /// The initial value, count or elements of each object. For a bank, this is the total balance.
     initial: Option<serde_json::Value>,
     /// Whether the balances of a bank may be negative.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     allow_negative_balances: bool,
 }
 

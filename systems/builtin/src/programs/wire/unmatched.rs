@@ -1,7 +1,8 @@
 //! Replies that match no pattern. Reports count them by their *shape*, which leaves out ids, times and other numbers.
 
-/// The maximum number of characters of a reply that its shape shows.
-const SHAPE_CHARS: usize = 80;
+/// The maximum number of characters of a reply that its shape shows. The errors of psql need 70 before they name
+/// their cause.
+const SHAPE_CHARS: usize = 120;
 
 /// A reply that no pattern has matched, or the output of a command that has exited with an error.
 pub(crate) struct Unmatched {

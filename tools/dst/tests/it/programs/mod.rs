@@ -102,7 +102,8 @@ impl Dst {
         assert!(status.success(), "{program} {line}: {status}");
     }
 
-    /// The scenario of an example such as `redis/always`, or the preset of a name such as `etcd` as `dst new` writes it.
+    /// The scenario of an example such as `redis/always`, or the preset of a name such as `etcd` as `dst new` writes
+    /// it.
     fn scenario(&self, name: &str) -> Table {
         if name.contains('/') {
             return read_table(examples().join(format!("scenarios/{name}.toml")));

@@ -54,7 +54,8 @@ fn digests_are_the_same_in_any_order_and_layout() {
     swarms.retain(|file| !file.ends_with("aspnet/swarm.toml"));
     assert!(swarms.len() > 5, "{swarms:?}");
     for swarm in swarms {
-        // Three processes, each with its order and its addresses: random ones, fixed ones, and those from the bottom up.
+        // Three processes, each with its order and its addresses: random ones, fixed ones, and those from the bottom
+        // up.
         let random = digests("exec", &swarm, 0..200);
         let fixed = digests("exec setarch -R", &swarm, (0..200).rev());
         let odd_first = (1..200).step_by(2).chain((0..200).step_by(2));
