@@ -84,10 +84,7 @@ impl Output<'_> {
         let limit = self.shrunk.limit;
         Some(match self.shrunk.cutoff? {
             Cutoff::Interrupt => format!("the search was interrupted after {runs}"),
-            Cutoff::Runs if self.shrunk.runs < limit => {
-                format!("the search used up the share of --shrink-runs {limit} that is not reserved for its last step")
-            }
-            Cutoff::Runs => format!("the search used up --shrink-runs {limit}"),
+            Cutoff::Runs => format!("the search was cut short by --shrink-runs {limit}, so try a higher limit"),
             Cutoff::Time => format!("the search ran out of time after {runs}, see --for"),
         })
     }

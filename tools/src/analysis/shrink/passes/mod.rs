@@ -43,7 +43,7 @@ pub(crate) trait Pass {
 /// The passes that come first. The later passes fit the case ever more closely to its seed, so that other seeds would
 /// no longer fail.
 pub(crate) fn opening() -> Vec<Box<dyn Pass>> {
-    let mut all: Vec<Box<dyn Pass>> = vec![Box::new(planted::Planted)];
+    let mut all: Vec<Box<dyn Pass>> = vec![Box::new(planted::Planted), Box::new(work::Truncation)];
     all.extend(faults::passes());
     all.push(Box::new(afresh::Afresh));
     all

@@ -70,12 +70,9 @@ const LENGTHS: [u64; 9] = [100, 500, 1_000, 2_000, 3_000, 5_000, 8_000, 12_000, 
 
 impl Pass for MainPhase {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        let given = case.file.run.get("main").and_then(|main| main.as_str()?.parse::<Time>().ok());
-        let current = given.unwrap_or(RunTable::default().main).nanos();
-        let shorter = LENGTHS.into_iter().map(|ms| ms * 1_000_000).filter(|ns| *ns < current);
+        let current = main_ns(case);
         let with = |ns: u64| {
-            let mut unscaled = case.clone();
-            unscaled.file.run.insert("main".to_owned(), Time::from_nanos(ns).to_string().into());
+            let unscaled = with_main(case, ns);
             let mut rescaled = unscaled.clone();
             for fault in &mut rescaled.file.faults {
                 let Some(at) = fault.at.map(Time::nanos) else { continue };
@@ -85,6 +82,62 @@ impl Pass for MainPhase {
             }
             if rescaled == unscaled { vec![unscaled] } else { vec![unscaled, rescaled] }
         };
-        shorter.flat_map(with).collect()
+        shorter_lengths(case).flat_map(with).collect()
+    }
+}
+
+/// Ends the main phase earlier, and removes the faults that would begin after its end.
+///
+/// A run goes on after a violation that is found only in its history. Removing just the later faults lets more
+/// operations complete, so the run grows, and the search may give up on it. Cutting both at once makes it smaller.
+pub(crate) struct Truncation;
+
+impl Pass for Truncation {
+    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
+        truncations(case)
+    }
+}
+
+fn truncations(case: &Case) -> Vec<Case> {
+    let truncated = |ns: u64| {
+        let mut case = with_main(case, ns);
+        case.file.faults.retain(|fault| fault.at.is_none_or(|at| at.nanos() < ns));
+        case
+    };
+    // The passes for faults try the case without any, and `MainPhase` the case with all.
+    let has_some_faults = |other: &Case| (1..case.file.faults.len()).contains(&other.file.faults.len());
+    shorter_lengths(case).map(truncated).filter(has_some_faults).collect()
+}
+
+fn main_ns(case: &Case) -> u64 {
+    let given = case.file.run.get("main").and_then(|main| main.as_str()?.parse::<Time>().ok());
+    given.unwrap_or(RunTable::default().main).nanos()
+}
+
+/// The [`LENGTHS`] below that of the main phase, in nanoseconds.
+fn shorter_lengths(case: &Case) -> impl Iterator<Item = u64> {
+    let current = main_ns(case);
+    LENGTHS.into_iter().map(|ms| ms * 1_000_000).filter(move |ns| *ns < current)
+}
+
+fn with_main(case: &Case, ns: u64) -> Case {
+    let mut case = case.clone();
+    case.file.run.insert("main".to_owned(), Time::from_nanos(ns).to_string().into());
+    case
+}
+
+#[cfg(test)]
+mod tests {
+    use seedbed::scenario::ScenarioFile;
+
+    use super::*;
+
+    #[test]
+    fn a_truncation_keeps_the_faults_that_begin_before_its_end() {
+        let faults = ["700ms", "1s", "2500ms"].map(|at| format!("{{ at = '{at}', do.crash = 'server-0' }}")).join(",");
+        let file = ScenarioFile::read("in.toml", &format!("run.main = '4s'\nfault = [{faults}]")).unwrap();
+        let all = truncations(&Case { seed: 0, planted: Vec::new(), file });
+        let sizes = Vec::from_iter(all.iter().map(|case| (main_ns(case) / 1_000_000, case.file.faults.len())));
+        assert_eq!(sizes, [(1_000, 1), (2_000, 2)]);
     }
 }
