@@ -76,7 +76,7 @@ fn damage(facts: &Facts<'_>, precision: Precision) -> Vec<String> {
         ended_ns.map(|at| format!("{server} at {}", precision.time(at)))
     };
     let acknowledged =
-        end(write).map_or("received no reply but took effect".to_owned(), |end| format!("was acknowledged{end}"));
+        end(write).map_or("took effect without a reply".to_owned(), |end| format!("was acknowledged{end}"));
     let answered = end(by).map_or(String::new(), |end| format!(", answered{end},"));
     let mut lines =
         vec![format!("{} {acknowledged},", name(write)), format!("but {}{answered} does not reflect it.", name(by))];
