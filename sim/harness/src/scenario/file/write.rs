@@ -92,7 +92,7 @@ impl Display for FaultEntry {
             Some(alternatives) => {
                 f.write_str(&one_per_line("do.one_of", &Vec::from_iter(alternatives.iter().map(TargetFirst))))
             }
-            None => f.write_str(&line("do", &TargetFirst(&self.what.clone().into()))),
+            None => f.write_str(&line("do", &TargetFirst(&self.what))),
         }
     }
 }
