@@ -82,7 +82,7 @@ fn imports_point_downwards() {
 
 #[test]
 fn the_imports_of_the_system_for_programs_point_downwards() {
-    let root_file = source_directory("../systems/builtin").join("programs/mod.rs");
+    let root_file = source_directory("../tools/builtin").join("programs/mod.rs");
     // All built-in systems share the module `violations`, which imports nothing of theirs.
     let edit = |code: String| code.replace("crate::violations", "violations").replace("crate::programs::", "crate::");
     assert_eq!(upward_below(&root_file, edit), [""; 0]);
