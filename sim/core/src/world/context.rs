@@ -1,8 +1,11 @@
-//! The one thread-local of a run.
+//! The thread-local that holds the world of a run.
 //!
 //! Besides the world it holds the cells that are read while the world is borrowed: by the panic hook, by intercepted
 //! calls, and by wakers. A [`Context`] has no destructor, so that reaching it costs only an address; [`Entered`] clears
 //! it.
+//!
+//! A run has other thread-locals where a module cannot keep its state in the world, such as the codec, which is a lower
+//! layer. Each run has a fresh thread, so none of them carries anything from one run to the next.
 
 use std::cell::{Cell, RefCell};
 use std::mem::ManuallyDrop;

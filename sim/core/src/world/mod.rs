@@ -1,7 +1,7 @@
 //! The world of one run: the kernel, the devices and the observations, and the glue between them.
 //!
-//! Code on a node reaches the [`World`] through [`with`], which borrows it from the one thread-local of a run. Methods
-//! of `World` never run code under test. The free functions of this module do, and release the world first.
+//! Code on a node reaches the [`World`] through [`with`], which borrows it from a thread-local. Methods of `World`
+//! never run code under test. The free functions of this module do, and release the world first.
 //!
 //! | file | contents |
 //! |---|---|
