@@ -70,7 +70,6 @@ pub mod socket;
 mod tcp;
 
 use std::future::Future;
-use std::pin::Pin;
 use std::task::{Context, Poll};
 
 pub use tcp::{KeepAlive, TcpListener, TcpStream};
@@ -78,6 +77,7 @@ pub use tcp::{KeepAlive, TcpListener, TcpStream};
 use crate::base::{Addr, codec};
 use crate::devices::net::{Arrived, REPLY_PORT};
 pub use crate::devices::net::{BindError, LinkConfig, LinkPatch, Order};
+use crate::trace::RecordId;
 use crate::world::{self, World};
 
 /// Returns the number of TCP connections that a node's code has accepted on a port since the run began.
@@ -137,7 +137,7 @@ impl UdpSocket {
         assert!(payload.len() as u64 <= codec::LIMIT, "a datagram of {} bytes is over the limit", payload.len());
         let is_watched = world::try_with(|world| {
             self.check(world);
-            world.send(self.local.port, to, payload)
+            world.send_native(self.local.port, to, payload)
         });
         if is_watched == Some(true) {
             world::announce_sends();
@@ -147,7 +147,27 @@ impl UdpSocket {
     /// Receives the next datagram, in order of arrival. Only one task should wait at a time, because only the most
     /// recent waiter is woken. This method is cancel-safe.
     pub fn recv_from(&self) -> impl Future<Output = Datagram> + '_ {
-        Receive { socket: self }
+        std::future::poll_fn(|cx| self.poll_recv(cx))
+    }
+
+    #[inline]
+    fn poll_recv(&self, cx: &Context<'_>) -> Poll<Datagram> {
+        world::with(|world| {
+            if !world.kernel.current.alive {
+                return Poll::Pending;
+            }
+            self.check(world);
+            let Addr { node, port } = self.local;
+            let Some(mailbox) = world.node(node).sockets.mailbox(port) else { return Poll::Pending };
+            if let Some(arrived) = mailbox.queue.pop_front() {
+                return Poll::Ready(take(world, arrived));
+            }
+            if !mailbox.waker.as_ref().is_some_and(|waker| waker.will_wake(cx.waker())) {
+                let old = mailbox.waker.replace(cx.waker().clone());
+                world.kernel.discard(old);
+            }
+            Poll::Pending
+        })
     }
 
     /// Returns the next datagram if one has already arrived, without waiting.
@@ -204,36 +224,6 @@ impl Drop for UdpSocket {
     }
 }
 
-struct Receive<'a> {
-    socket: &'a UdpSocket,
-}
-
-impl Future for Receive<'_> {
-    type Output = Datagram;
-
-    #[inline]
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Datagram> {
-        let local = self.socket.local;
-        world::with(|world| {
-            if !world.kernel.current.alive {
-                return Poll::Pending;
-            }
-            self.socket.check(world);
-            let Some(mailbox) = world.node(local.node).sockets.mailbox(local.port) else { return Poll::Pending };
-            match mailbox.queue.pop_front() {
-                Some(arrived) => Poll::Ready(take(world, arrived)),
-                None => {
-                    if !mailbox.waker.as_ref().is_some_and(|waker| waker.will_wake(cx.waker())) {
-                        let old = mailbox.waker.replace(cx.waker().clone());
-                        world.kernel.discard(old);
-                    }
-                    Poll::Pending
-                }
-            }
-        })
-    }
-}
-
 /// The running task takes a datagram from its mailbox.
 #[inline]
 fn take(world: &mut World, Arrived { from, arrival, payload }: Arrived) -> Datagram {
@@ -243,15 +233,18 @@ fn take(world: &mut World, Arrived { from, arrival, payload }: Arrived) -> Datag
 
 /// The record of an arrival is a cause of what the running task does next.
 #[inline]
-fn note_taken(world: &mut World, arrival: u32) {
-    if let Some(causes) = world.kernel.recorder.as_mut().and_then(|recorder| recorder.causes()) {
-        causes.took(world.kernel.current.task.cast(), arrival);
+fn note_taken(world: &mut World, arrival: Option<RecordId>) {
+    let task = world.kernel.current.task;
+    if let Some(arrival) = arrival
+        && let Some(causes) = world.kernel.causes()
+    {
+        causes.took(task.cast(), arrival);
     }
 }
 
 /// Sends a datagram from a port of the running node.
 pub(super) fn send_from(port: u16, to: Addr, payload: Vec<u8>) {
-    if world::try_with(|world| world.send(port, to, payload)) == Some(true) {
+    if world::try_with(|world| world.send_native(port, to, payload)) == Some(true) {
         world::announce_sends();
     }
 }

@@ -47,7 +47,7 @@ use crate::base::seed::{Purpose, Seed};
 use crate::base::slab::Slab;
 use crate::base::{NodeId, Secrets};
 use crate::trace::digest::{Digest, Tag};
-use crate::trace::{Kind, Payload, Record, Recorder};
+use crate::trace::{Causes, Kind, Payload, Record, Recorder};
 use cpu::Cpu;
 use policy::Scheduler;
 use queue::Queue;
@@ -140,6 +140,12 @@ impl Kernel {
     #[inline]
     pub fn shows(&self, kind: Kind) -> bool {
         self.recorder.as_ref().is_some_and(|recorder| recorder.wants(kind))
+    }
+
+    /// Present if the recorder wants the causes of its records.
+    #[inline]
+    pub(crate) fn causes(&mut self) -> Option<&mut Causes> {
+        self.recorder.as_mut()?.causes()
     }
 
     /// Gives the recorder a record.

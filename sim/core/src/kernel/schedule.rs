@@ -178,8 +178,9 @@ impl Kernel {
 
     #[cold]
     fn record_wake(&mut self, id: TaskId) {
-        if let Some(causes) = self.recorder.as_mut().and_then(|recorder| recorder.causes()) {
-            causes.woke(id.cast(), self.current.task.cast(), self.now);
+        let (by, now) = (self.current.task, self.now);
+        if let Some(causes) = self.causes() {
+            causes.woke(id.cast(), by.cast(), now);
         }
     }
 }

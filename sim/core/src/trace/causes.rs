@@ -4,6 +4,7 @@
 //! Chains meet where one task spawns or wakes another, and where a message arrives.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 
 use super::record::{Kind, Record};
 use crate::base::slab::Id;
@@ -13,6 +14,16 @@ pub(super) type TaskId = Id<()>;
 
 /// A task as a key: slot and generation.
 type Key = (u32, u32);
+
+/// The number of a record, from 1. Datagrams and sockets keep it, so that what they lead to can name it as a cause.
+#[derive(Clone, Copy)]
+pub(crate) struct RecordId(NonZeroU32);
+
+impl RecordId {
+    fn index(self) -> u64 {
+        u64::from(self.0.get() - 1)
+    }
+}
 
 /// The frontier of the causal graph.
 #[derive(Default)]
@@ -79,20 +90,20 @@ impl Causes {
         }
     }
 
-    /// The number of the last record, from 1. A datagram in a mailbox keeps it as its arrival.
-    pub(crate) fn arrival(&self) -> u32 {
-        self.written as u32
+    /// The record that was written last.
+    pub(crate) fn last_record(&self) -> Option<RecordId> {
+        NonZeroU32::new(self.written as u32).map(RecordId)
     }
 
-    /// The next record follows from the one with this number, which is from 1 as well.
-    pub(crate) fn follows(&mut self, record: u32) {
-        self.next = record.checked_sub(1).map(u64::from);
+    /// The next record follows from this one.
+    pub(crate) fn follows(&mut self, record: Option<RecordId>) {
+        self.next = record.map(RecordId::index);
     }
 
     /// `task` has received the datagram that arrived with this record.
-    pub(crate) fn took(&mut self, task: TaskId, arrival: u32) {
-        if let (Some(task), Some(arrival)) = (key(task), arrival.checked_sub(1)) {
-            self.pending.entry(task).or_default().push(u64::from(arrival));
+    pub(crate) fn took(&mut self, task: TaskId, arrival: RecordId) {
+        if let Some(task) = key(task) {
+            self.pending.entry(task).or_default().push(arrival.index());
         }
     }
 }

@@ -1,5 +1,7 @@
 //! The recorder: one line per event, formatted only while a recorder is on. The recorder does not affect the digest.
 
+use std::num::NonZeroU32;
+
 use serde::{Deserialize, Serialize};
 
 use super::causes::{Causes, TaskId};
@@ -137,8 +139,8 @@ pub struct Recorder {
     payloads: bool,
     acks: bool,
     causes: Option<Causes>,
-    /// How many messages were sent so far.
-    messages: u64,
+    /// The number of the next message that is sent.
+    next_message: NonZeroU32,
     /// The names of the nodes, in order.
     names: Vec<String>,
 }
@@ -160,7 +162,7 @@ impl Recorder {
             payloads: false,
             acks: true,
             causes: None,
-            messages: 0,
+            next_message: NonZeroU32::MIN,
             names: Vec::new(),
         };
         recorder.only(Kind::ALL.into_iter().filter(happens))
@@ -224,9 +226,10 @@ impl Recorder {
     }
 
     /// The number of a message that is being sent.
-    pub(crate) fn next_message(&mut self) -> u32 {
-        self.messages += 1;
-        self.messages as u32
+    pub(crate) fn next_message(&mut self) -> NonZeroU32 {
+        let number = self.next_message;
+        self.next_message = number.saturating_add(1);
+        number
     }
 
     pub(crate) fn causes(&mut self) -> Option<&mut Causes> {

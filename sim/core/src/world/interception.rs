@@ -73,8 +73,20 @@ pub struct FaultedMessage {
     pub to: NodeId,
     /// Its type, or the beginning of its bytes.
     pub name: String,
-    /// The number of a datagram in the trace. Data on a TCP connection has none.
+    /// Whether it is data on a TCP connection, and not a datagram.
+    pub is_on_tcp: bool,
+    /// The number of a datagram in the trace, if the run is traced.
     pub number: Option<u64>,
+}
+
+impl Matched {
+    /// Its sender, its receiver, its type and its bytes.
+    fn parts(&self) -> (Addr, Addr, Option<MessageType>, &[u8]) {
+        match self {
+            Matched::Datagram(message) => (message.from, message.to, message.message_type, &message.payload),
+            Matched::Write(position, write) => (position.from, position.to, write.message_type, &write.bytes),
+        }
+    }
 }
 
 impl World {
@@ -88,7 +100,7 @@ impl World {
         message.message_type = MessageType::of(&message.payload);
         match self.listeners.watch.sends {
             true => self.interception().unannounced.push(message),
-            false => self.transmit_datagram(message),
+            false => self.mutate_and_transmit(message),
         }
     }
 
@@ -98,14 +110,14 @@ impl World {
         if let Some(known) = fault.and_then(|fault| interception.faulted.get(&fault)) {
             return Some(known.clone());
         }
-        let (from, to, message_type, bytes, number) = match interception.matched.as_ref()? {
-            Matched::Datagram(message) => {
-                (message.from, message.to, message.message_type, &message.payload, Some(message.number.into()))
-            }
-            Matched::Write(position, write) => (position.from, position.to, write.message_type, &write.bytes, None),
+        let matched = interception.matched.as_ref()?;
+        let (from, to, message_type, bytes) = matched.parts();
+        let (is_on_tcp, number) = match matched {
+            Matched::Datagram(message) => (false, message.number.map(|number| number.get().into())),
+            Matched::Write(..) => (true, None),
         };
         let name = message_type.map_or_else(|| excerpt(bytes), |known| known.name().to_string());
-        Some(FaultedMessage { from: from.node, to: to.node, name, number })
+        Some(FaultedMessage { from: from.node, to: to.node, name, is_on_tcp, number })
     }
 
     /// Applies a fault to the message that is being announced. Without one, it has no effect.
@@ -153,7 +165,9 @@ impl World {
             _ => false,
         };
         let due: Vec<u32> = interception.withheld.iter().filter(|(_, it)| is_due(it)).map(|(id, _)| *id).collect();
-        due.into_iter().for_each(|id| self.release_message(id));
+        for id in due {
+            self.release_message(id);
+        }
     }
 
     /// Keeps a segment if a fault delays some of its data, and else gives it back.
@@ -186,10 +200,8 @@ impl World {
 
 /// Shows a message to the listener on one of its ends. Returns it unless a fault has taken it.
 fn announce(matched: Matched, is_delivery: bool) -> Option<Matched> {
-    let (from, to, message_type, bytes) = match &matched {
-        Matched::Datagram(message) => (message.from, message.to, message.message_type, message.payload.clone()),
-        Matched::Write(position, write) => (position.from, position.to, write.message_type, write.bytes.clone()),
-    };
+    let (from, to, message_type, bytes) = matched.parts();
+    let bytes = bytes.to_vec();
     // A fault may crash a node, whose destructors then try to send.
     let outer = with(|world| world.interception().matched.replace(matched));
     let (node, peer) = if is_delivery { (to.node, from.node) } else { (from.node, to.node) };
@@ -204,7 +216,7 @@ pub(crate) fn announce_sends() {
     let sent = try_with(|world| std::mem::take(&mut world.interception().unannounced));
     for message in sent.unwrap_or_default() {
         if let Some(Matched::Datagram(message)) = announce(Matched::Datagram(message), false) {
-            with(|world| world.transmit_datagram(message));
+            with(|world| world.mutate_and_transmit(message));
         }
     }
 }
@@ -216,8 +228,9 @@ pub(crate) fn announce_write(node: NodeId, socket: SocketId, bytes: &[u8]) {
     let position = with(|world| {
         let (local, peer, end) = world.tcp(node, |stack, _| {
             let socket = stack.socket(socket);
-            Some((socket.local, socket.peer().ok()?, socket.end_of_written()))
-        })?;
+            (socket.local, socket.peer(), socket.end_of_written())
+        });
+        let peer = peer.ok()?;
         let to = NodeId::with_ip(peer.ip()).unwrap_or(node).port(peer.port());
         let position = StreamPosition { from: node.port(local.port()), to, sequence: end - bytes.len() as u64 };
         if world.listeners.watch.deliveries {
@@ -235,10 +248,12 @@ pub(super) fn deliver(id: MessageId) -> Option<Waker> {
     let (arrival, is_watched) = with(|world| (world.arrive(id), world.listeners.watch.deliveries));
     let arrival = match arrival {
         Arrival::Delivered(message) if is_watched && !message.was_announced => announce_datagram(message)?,
-        Arrival::AtMachine(segment) if segment.packet == Packet::Tcp => Arrival::AtMachine(announce_segment(segment)?),
+        Arrival::AtMachine(segment) if segment.packet == Packet::Tcp => {
+            announce_segment(segment).map(Arrival::AtMachine)?
+        }
         other => other,
     };
-    with(|world| world.complete_arrival(arrival))
+    with(|world| world.dispatch(arrival))
 }
 
 fn announce_datagram(mut message: Message) -> Option<Arrival> {

@@ -1,5 +1,17 @@
 //! The network in the world: the kernel schedules its messages, and they go into counters, digest and trace.
+//!
+//! A message passes these stages. Only datagrams pass the second and the third.
+//!
+//! | stage | function | what happens |
+//! |---|---|---|
+//! | 1 | `record_send` | It enters digest and trace. |
+//! | 2 | `intercept_send` | A trigger sees it, if any waits for messages. |
+//! | 3 | `mutate_and_transmit` | A mutation may lose or repeat it. |
+//! | 4 | `transmit` | Its link loses it, or schedules its arrival. |
+//! | 5 | `arrive` | It leaves its link, unless a clog holds it. |
+//! | 6 | `dispatch` | It goes to a mailbox, to the UDP sockets of programs, or to the node's network stack. |
 
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::task::Waker;
 
@@ -10,13 +22,13 @@ use crate::devices::net::tcp::Header;
 use crate::devices::net::{Arrival, Loss, Message, MessageId, Packet};
 use crate::trace::digest::Tag;
 use crate::trace::segment::{Segment, excerpt};
-use crate::trace::{self, Data, Fields, Kind, Payload};
+use crate::trace::{self, Data, Fields, Kind, Payload, RecordId};
 
 impl World {
-    /// Sends a datagram from the running node. On a crashed node it has no effect. Returns whether the caller must
-    /// [announce](super::announce_sends) it.
+    /// Sends a datagram of native code from the running node. On a crashed node it has no effect. Returns whether the
+    /// caller must [announce](super::announce_sends) it.
     #[must_use]
-    pub(crate) fn send(&mut self, from_port: u16, to: Addr, payload: Vec<u8>) -> bool {
+    pub(crate) fn send_native(&mut self, from_port: u16, to: Addr, payload: Vec<u8>) -> bool {
         let from = self.kernel.here().port(from_port);
         if !self.kernel.current.alive {
             return false;
@@ -26,10 +38,11 @@ impl World {
         self.listeners.watch.sends
     }
 
+    /// Sends a datagram of native code or of a program.
     #[inline(always)]
     pub(super) fn send_datagram(&mut self, mut message: Message) {
-        self.announce_send(&mut message);
-        if self.watches_messages() { self.intercept_send(message) } else { self.transmit_datagram(message) }
+        self.record_send(&mut message);
+        if self.watches_messages() { self.intercept_send(message) } else { self.mutate_and_transmit(message) }
     }
 
     /// Whether a trigger waits for a message to be sent or delivered.
@@ -39,23 +52,23 @@ impl World {
     }
 
     #[inline(always)]
-    pub(super) fn transmit_datagram(&mut self, message: Message) {
+    pub(super) fn mutate_and_transmit(&mut self, message: Message) {
         if self.mutations.affect_network() { self.transmit_mutated(message) } else { self.transmit(message, 0) }
     }
 
     /// Puts a new message into digest and trace.
     #[inline(always)]
-    pub(super) fn announce_send(&mut self, message: &mut Message) {
+    pub(super) fn record_send(&mut self, message: &mut Message) {
         self.kernel.hash(Tag::Send, route(message), message.checksum);
         if self.halts.outputs.is_some() {
             self.count_message(message);
         }
         if let Some(recorder) = &mut self.kernel.recorder {
-            message.number = recorder.next_message();
-            if message.packet == Packet::Tcp && !recorder.wants_acks() && segment_of(message).0.is_bare_ack() {
-                message.number = 0;
-            } else {
-                self.record_message(Kind::Send, message, None);
+            // An acknowledgement that is not shown uses up a number too, so that the others keep theirs.
+            let number = recorder.next_message();
+            if recorder.wants_acks() || !is_bare_ack(message) {
+                message.number = Some(number);
+                self.record_message(Kind::Send, number, message, None);
             }
         }
     }
@@ -75,7 +88,7 @@ impl World {
     #[inline(never)]
     pub(super) fn deliver(&mut self, id: MessageId) -> Option<Waker> {
         let arrival = self.arrive(id);
-        self.complete_arrival(arrival)
+        self.dispatch(arrival)
     }
 
     #[inline(always)]
@@ -84,10 +97,10 @@ impl World {
     }
 
     #[inline(always)]
-    pub(super) fn complete_arrival(&mut self, arrival: Arrival) -> Option<Waker> {
+    pub(super) fn dispatch(&mut self, arrival: Arrival) -> Option<Waker> {
         match arrival {
-            Arrival::Delivered(message) => return self.receive(message),
-            Arrival::AtMachine(message) => self.receive_packet(message),
+            Arrival::Delivered(message) => return self.pass_to_mailbox(message),
+            Arrival::AtMachine(message) => self.pass_to_stack(message),
             Arrival::Held => self.effects.held += 1,
             Arrival::Behind(id) => self.kernel.deliver_at(self.kernel.now, Draw(0), id.cast()),
             Arrival::Lost(message, Loss::NodeDown) => self.refuse_datagram(&message, Loss::NodeDown),
@@ -97,17 +110,17 @@ impl World {
     }
 
     #[inline]
-    fn receive(&mut self, mut message: Message) -> Option<Waker> {
-        self.kernel.hash(Tag::Deliver, route(&message), message.checksum);
+    fn pass_to_mailbox(&mut self, mut message: Message) -> Option<Waker> {
+        let arrival = self.record_delivery(&message);
         if self.mutations.is_on(Mutation::OldMessages) {
             self.mutations.remember(&message);
         }
-        let arrival = if message.number == 0 { 0 } else { self.record_arrival(&message) };
         match self.node(message.to.node).sockets.receive(message.from, message.to.port, message.payload, arrival) {
-            Ok(waker) => self.kernel.wake_waker(waker?),
+            Ok(Some(waker)) => self.kernel.wake_waker(waker),
+            Ok(None) => None,
             Err(payload) => {
                 message.payload = payload;
-                self.receive_udp(message, arrival);
+                self.pass_to_udp(message, arrival);
                 None
             }
         }
@@ -118,41 +131,43 @@ impl World {
         let link = self.net.link(from, to);
         link.clogged -= 1;
         if link.clogged == 0 {
-            link.held.drain(..).for_each(|id| self.kernel.deliver_at(self.kernel.now, Draw(0), id.cast()));
+            for id in link.held.drain(..) {
+                self.kernel.deliver_at(self.kernel.now, Draw(0), id.cast());
+            }
         }
     }
 
     pub(super) fn lose(&mut self, message: &Message, loss: Loss) {
         *loss.counter(&mut self.effects) += 1;
         self.kernel.hash(Tag::Drop, route(message), loss as u64);
-        if message.number != 0 {
-            self.record_message(Kind::Drop, message, Some(loss));
+        if let Some(number) = message.number {
+            self.record_message(Kind::Drop, number, message, Some(loss));
         }
     }
 
-    /// Returns the number of the record, which the mailbox keeps for the causes of the receiving task.
-    #[cold]
-    pub(super) fn record_arrival(&mut self, message: &Message) -> u32 {
-        self.record_message(Kind::Recv, message, None);
-        self.last_record()
-    }
-
-    /// The number of the last record, from 1; 0 unless causes are recorded.
-    #[inline]
-    pub(super) fn last_record(&mut self) -> u32 {
-        self.kernel.recorder.as_mut().and_then(|recorder| recorder.causes()).map_or(0, |causes| causes.arrival())
+    /// Puts a delivery into digest and trace. Returns its record, which becomes a cause of the receiving task.
+    #[inline(always)]
+    pub(super) fn record_delivery(&mut self, message: &Message) -> Option<RecordId> {
+        self.kernel.hash(Tag::Deliver, route(message), message.checksum);
+        let number = message.number?;
+        self.record_message(Kind::Recv, number, message, None);
+        self.kernel.causes()?.last_record()
     }
 
     /// `#17 -> server-0:2 request Put { key: "k", value: "v" }`
     #[cold]
-    fn record_message(&mut self, kind: Kind, message: &Message, loss: Option<Loss>) {
+    fn record_message(&mut self, kind: Kind, number: NonZeroU32, message: &Message, loss: Option<Loss>) {
         if !self.kernel.shows(kind) {
             return;
         }
-        let Message { from, to, number, packet, .. } = *message;
-        let (segment, payload) = (packet == Packet::Tcp).then(|| segment_of(message)).unzip();
-        let payload = payload.unwrap_or(&message.payload);
-        let (arrow, peer) = if kind == Kind::Recv { ("<-", from) } else { ("->", to) };
+        let Message { from, to, packet, .. } = *message;
+        let (segment, payload) = if packet == Packet::Tcp {
+            let (segment, data) = segment_of(message);
+            (Some(segment), data)
+        } else {
+            (None, &message.payload[..])
+        };
+        let (node, arrow, peer) = if kind == Kind::Recv { (to.node, "<-", from) } else { (from.node, "->", to) };
         let Described { name, content, data } = describe(message, segment, payload);
         let lost = loss.map(|loss| loss.why().to_owned());
         let why = lost.as_ref().map_or(String::new(), |why| format!("{why}: "));
@@ -160,14 +175,19 @@ impl World {
         let keeps =
             kind == Kind::Send && self.kernel.recorder.as_ref().is_some_and(|recorder| recorder.wants_payloads());
         let payload = if keeps { payload.to_vec() } else { Vec::new() };
-        let message = trace::Message { number: number.into(), from, to, name, content, data, lost, payload, segment };
-        let node = if kind == Kind::Recv { to.node } else { from.node };
+        let number = number.get().into();
+        let message = trace::Message { number, from, to, name, content, data, lost, payload, segment };
         self.kernel.write(node, kind, text, Payload::Message(Box::new(message)));
     }
 }
 
+/// Whether a message is a TCP segment that only acknowledges.
+pub(super) fn is_bare_ack(message: &Message) -> bool {
+    message.packet == Packet::Tcp && segment_of(message).0.is_bare_ack()
+}
+
 /// The header of a segment as the trace shows it, and its data.
-pub(super) fn segment_of(message: &Message) -> (Segment, &[u8]) {
+fn segment_of(message: &Message) -> (Segment, &[u8]) {
     let (Header { from, to, flags, seq, ack, window, .. }, data) =
         Header::decode(message.from.port, message.to.port, &message.payload);
     let (source, destination, len) = (from.ip(), to.ip(), data.len() as u32);
@@ -176,7 +196,7 @@ pub(super) fn segment_of(message: &Message) -> (Segment, &[u8]) {
 
 /// Sender, receiver and port, as they enter the digest.
 #[inline]
-pub(super) fn route(message: &Message) -> u64 {
+fn route(message: &Message) -> u64 {
     u64::from(message.from.node.0) << 32 | u64::from(message.to.node.0) << 16 | u64::from(message.to.port)
 }
 

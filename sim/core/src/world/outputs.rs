@@ -2,9 +2,9 @@
 //! write, so each is a crash point.
 
 use super::World;
-use super::network::segment_of;
+use super::network::is_bare_ack;
 use crate::base::NodeId;
-use crate::devices::net::{Message, Packet};
+use crate::devices::net::Message;
 
 /// Counts outputs, and halts the kernel after them, so that the driver can take crash images.
 pub struct Outputs {
@@ -31,8 +31,7 @@ impl World {
     #[cold]
     pub(super) fn count_message(&mut self, message: &Message) {
         let node = message.from.node;
-        let is_bare_ack = message.packet == Packet::Tcp && segment_of(message).0.is_bare_ack();
-        if !is_bare_ack && self.halts.outputs.as_ref().is_some_and(|outputs| outputs.nodes.contains(&node)) {
+        if !is_bare_ack(message) && self.halts.outputs.as_ref().is_some_and(|outputs| outputs.nodes.contains(&node)) {
             let halts = !self.disk_of(node).is_clean();
             self.count_output(halts);
         }

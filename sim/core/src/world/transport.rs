@@ -3,7 +3,6 @@
 use std::net::{IpAddr, SocketAddr};
 
 use super::World;
-use super::network::route;
 use crate::base::seed::{Draw, Key, Purpose, Seed};
 use crate::base::slab::Id;
 use crate::base::{Addr, Errno, NodeId};
@@ -12,8 +11,7 @@ use crate::devices::net::tcp::{Context, Header, NEVER, Outbox, Outgoing, SocketI
 use crate::devices::net::udp::Queued;
 use crate::devices::net::{Loss, Message, Packet};
 use crate::kernel::{Policy, TimerId};
-use crate::trace::digest::Tag;
-use crate::trace::record::Kind;
+use crate::trace::{Kind, RecordId};
 
 /// What the TCP stacks of all nodes share.
 pub(super) struct Transport {
@@ -65,7 +63,7 @@ impl World {
         if self.nodes[node.index()].net_stack.tcp.is_none() {
             self.start_tcp(node);
         }
-        let record = self.last_record();
+        let record = self.kernel.causes().and_then(|causes| causes.last_record());
         let Tcp { stack, key, .. } = self.nodes[node.index()].net_stack.tcp.as_deref_mut().expect("it was started");
         let mut cx = Context {
             now: self.kernel.now,
@@ -102,17 +100,17 @@ impl World {
             let to = NodeId::with_ip(to.ip()).unwrap_or(node).port(to.port());
             self.note_cause(cause);
             let mut message = self.new_packet(Packet::Tcp, node.port(from_port), to, bytes);
-            self.announce_send(&mut message);
+            self.record_send(&mut message);
             self.transmit(message, delay);
         }
         self.transport.outbox.segments = segments;
         // The last segment may have left no record.
-        self.note_cause(0);
+        self.note_cause(None);
     }
 
     #[inline]
-    fn note_cause(&mut self, record: u32) {
-        if let Some(causes) = self.kernel.recorder.as_mut().and_then(|recorder| recorder.causes()) {
+    fn note_cause(&mut self, record: Option<RecordId>) {
+        if let Some(causes) = self.kernel.causes() {
             causes.follows(record);
         }
     }
@@ -150,7 +148,9 @@ impl World {
     pub(super) fn power_off(&mut self, node: NodeId) {
         self.node(node).tmpfs = None;
         if let Some(tcp) = std::mem::take(&mut self.node(node).net_stack).tcp {
-            tcp.alarms.iter().for_each(|&(_, timer)| self.kernel.cancel_timer(timer, 0));
+            for &(_, timer) in &tcp.alarms {
+                self.kernel.cancel_timer(timer, 0);
+            }
         }
     }
 
@@ -203,13 +203,12 @@ impl World {
 
     /// Takes a packet that is for the node, whether its process is up or not.
     #[inline(never)]
-    pub(super) fn receive_packet(&mut self, message: Message) {
+    pub(super) fn pass_to_stack(&mut self, message: Message) {
         let Message { from, to, .. } = message;
         if !self.node(to.node).net_stack.is_on {
             return self.lose(&message, Loss::NodeDown);
         }
-        self.kernel.hash(Tag::Deliver, route(&message), message.checksum);
-        let arrival = if message.number == 0 { 0 } else { self.record_arrival(&message) };
+        let arrival = self.record_delivery(&message);
         if message.packet == Packet::Tcp {
             self.node(to.node).sockets.received += 1;
             let (header, data) = Header::decode(from.port, to.port, &message.payload);
@@ -228,7 +227,7 @@ impl World {
 
     /// Takes a datagram for a port without a mailbox.
     #[cold]
-    pub(super) fn receive_udp(&mut self, mut message: Message, arrival: u32) {
+    pub(super) fn pass_to_udp(&mut self, mut message: Message, arrival: Option<RecordId>) {
         let (from, to) = addresses(&message);
         let receivers = self.nodes[message.to.node.index()].sockets.udp_receivers(from, to);
         if receivers.is_empty() {
@@ -252,7 +251,7 @@ impl World {
         if message.packet == Packet::Udp && !ip::is_group(destination) && self.node(message.to.node).net_stack.is_on {
             let mut answer = self.new_packet(Packet::Unreachable, message.to, message.from, Vec::new());
             answer.header = Some(Box::new(IpHeader::new(destination, source)));
-            self.announce_send(&mut answer);
+            self.record_send(&mut answer);
             self.transmit(answer, 0);
         }
     }

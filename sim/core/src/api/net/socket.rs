@@ -200,11 +200,12 @@ impl Socket {
     pub(crate) fn recv_with(&self, limit: usize, peek: bool, take: &mut dyn FnMut(&[u8])) -> Result<Received, Errno> {
         self.call(|world| {
             let (received, arrival) = match self.protocol {
-                Protocol::Tcp => world.tcp(self.node, |stack, cx| {
-                    stack.with(self.id.cast(), cx, |tcp, cx| {
-                        Ok::<_, Errno>((Received { origin: None, len: tcp.recv(limit, peek, take, cx)? }, tcp.arrival))
-                    })
-                })?,
+                Protocol::Tcp => {
+                    let (len, arrival) = world.tcp(self.node, |stack, cx| {
+                        stack.with(self.id.cast(), cx, |tcp, cx| (tcp.recv(limit, peek, take, cx), tcp.arrival))
+                    });
+                    (Received { origin: None, len: len? }, arrival)
+                }
                 Protocol::Udp => datagrams::receive(self.udp(world), limit, peek, take)?,
             };
             super::note_taken(world, arrival);

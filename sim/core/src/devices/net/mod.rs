@@ -9,6 +9,8 @@ pub(crate) mod tcp;
 mod tests;
 pub(crate) mod udp;
 
+use std::num::NonZeroU32;
+
 use ip::IpHeader;
 use link::Link;
 pub use link::{LinkConfig, LinkPatch, Order};
@@ -61,8 +63,8 @@ pub(crate) struct Message {
     pub header: Option<Box<IpHeader>>,
     /// The hash of the payload as it was sent.
     pub checksum: u64,
-    /// The message's number in the trace; 0 without a recorder.
-    pub number: u32,
+    /// The message's number in the trace, if the trace shows it.
+    pub number: Option<NonZeroU32>,
     /// The type of a datagram, if the messages of the run are watched.
     pub message_type: Option<MessageType>,
     /// Whether a trigger has seen its delivery.
@@ -87,7 +89,7 @@ impl Message {
             checksum: hash_bytes(&payload),
             payload,
             header: None,
-            number: 0,
+            number: None,
             message_type: None,
             was_announced: false,
             is_altered: false,

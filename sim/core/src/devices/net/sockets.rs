@@ -7,6 +7,7 @@ use std::task::Waker;
 use super::udp::Udp;
 use crate::base::Addr;
 use crate::base::slab::Slab;
+use crate::trace::RecordId;
 
 /// The port on which replies to this node's calls arrive; never bound by a socket.
 pub(crate) const REPLY_PORT: u16 = 0;
@@ -26,7 +27,7 @@ pub enum BindError {
 /// A datagram that waits in a mailbox, and the record of its arrival, if there is one.
 pub(crate) struct Arrived {
     pub from: Addr,
-    pub arrival: u32,
+    pub arrival: Option<RecordId>,
     pub payload: Vec<u8>,
 }
 
@@ -99,7 +100,7 @@ impl Sockets {
         from: Addr,
         port: u16,
         payload: Vec<u8>,
-        arrival: u32,
+        arrival: Option<RecordId>,
     ) -> Result<Option<Waker>, Vec<u8>> {
         self.received += 1;
         if port == REPLY_PORT {

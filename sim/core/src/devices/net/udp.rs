@@ -12,6 +12,7 @@ use crate::base::seed::Draw;
 use crate::base::slab::Id;
 use crate::base::wait_queue::{ANY, ERR, Events, HUP, IN, OUT, RDHUP, WaitQueue};
 use crate::base::{Errno, NodeId};
+use crate::trace::RecordId;
 
 /// `net.core.rmem_default` and `wmem_default`.
 pub const DEFAULT_BUFFER: u64 = 212_992;
@@ -38,7 +39,7 @@ pub(crate) fn max_datagram(to: IpAddr) -> usize {
 pub(crate) struct Queued {
     pub header: IpHeader,
     pub from_port: u16,
-    pub arrival: u32,
+    pub arrival: Option<RecordId>,
     pub payload: Vec<u8>,
 }
 

@@ -58,7 +58,7 @@ impl Injector {
             Fault::Partition { .. } => Ok(fault),
             Fault::Message(effect) => match world::with(|world| world.faulted_message(None)) {
                 None => Err("an earlier rule had taken the message".to_owned()),
-                Some(message) if message.number.is_none() && *effect != MessageFault::Delay => {
+                Some(message) if message.is_on_tcp && *effect != MessageFault::Delay => {
                     Err("the message was on a TCP connection, where only `delay` is possible".to_owned())
                 }
                 Some(_) => Ok(fault),

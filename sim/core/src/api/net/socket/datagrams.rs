@@ -7,6 +7,7 @@ use crate::base::Errno;
 use crate::devices::net::ip::{self, IpHeader};
 use crate::devices::net::options::Setting;
 use crate::devices::net::udp::{Corked, Membership, Udp, max_datagram};
+use crate::trace::RecordId;
 use crate::world::World;
 
 /// What the arguments and the control messages of sendmsg(2) say about one datagram.
@@ -125,13 +126,13 @@ impl Socket {
     }
 }
 
-/// Returns the number of the record of the arrival, too.
+/// Returns the record of the arrival, too.
 pub(super) fn receive(
     udp: &mut Udp,
     limit: usize,
     peek: bool,
     take: &mut dyn FnMut(&[u8]),
-) -> Result<(Received, u32), Errno> {
+) -> Result<(Received, Option<RecordId>), Errno> {
     if let Some(error) = udp.error.take() {
         return Err(error);
     }

@@ -36,6 +36,7 @@ use crate::base::slab::{Id, Slab};
 use crate::base::wait_queue::IN;
 use crate::base::{Effects, NodeId};
 use crate::devices::net::ip;
+use crate::trace::RecordId;
 
 pub(crate) type SocketId = Id<Socket>;
 
@@ -47,7 +48,7 @@ pub(crate) struct Outgoing {
     /// Nanoseconds to add to its latency.
     pub delay: u64,
     /// The [`Context::record`] that led to it.
-    pub cause: u32,
+    pub cause: Option<RecordId>,
 }
 
 /// What a stack asks of its caller.
@@ -75,8 +76,8 @@ impl Outbox {
 pub(crate) struct Context<'a> {
     /// True time, in nanoseconds.
     pub now: u64,
-    /// The number of the record in the trace that has led to the call, or 0.
-    pub record: u32,
+    /// The record that has led to the call, if causes are recorded.
+    pub record: Option<RecordId>,
     /// The draws of this node.
     pub key: Key,
     /// Whether the seed splits segments and shortens writes.
@@ -90,12 +91,14 @@ pub(crate) struct Context<'a> {
 
 impl Context<'_> {
     #[inline]
-    fn transmit(&mut self, header: &Header, data: [&[u8]; 2], delay: u64, cause: u32) {
+    fn transmit(&mut self, header: &Header, data: [&[u8]; 2], delay: u64, cause: Option<RecordId>) {
         self.effects.tcp_resets += u64::from(header.has(RST));
         let mut bytes = self.outbox.spare.pop().unwrap_or_default();
         bytes.reserve(HEADER + data[0].len() + data[1].len());
         bytes.extend_from_slice(&header.encode());
-        data.iter().filter(|part| !part.is_empty()).for_each(|part| bytes.extend_from_slice(part));
+        for part in data.into_iter().filter(|part| !part.is_empty()) {
+            bytes.extend_from_slice(part);
+        }
         self.outbox.segments.push(Outgoing { from_port: header.from.port(), to: header.to, bytes, delay, cause });
     }
 

@@ -12,6 +12,7 @@ use super::{Context, SocketId};
 use crate::base::Errno;
 use crate::base::wait_queue::{ANY, ERR, Events, HUP, IN, OUT, RDHUP, WaitQueue};
 use crate::devices::net::options::{Options, Setting};
+use crate::trace::RecordId;
 
 /// The states of RFC 9293, with Linux's numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,8 +74,8 @@ pub(crate) struct Socket {
     /// Reported once, to the first call that asks.
     pub error: Option<Errno>,
     /// The records that a read and a segment follow from: of the last arrival of data, and of the last write.
-    pub arrival: u32,
-    pub(super) written: u32,
+    pub arrival: Option<RecordId>,
+    pub(super) written: Option<RecordId>,
     pub(super) remote: SocketAddr,
     pub(super) bound_to: SocketAddr,
     pub(super) state: State,
@@ -96,8 +97,8 @@ impl Socket {
             options,
             is_accepted: false,
             error: None,
-            arrival: 0,
-            written: 0,
+            arrival: None,
+            written: None,
             remote: options.unbound(),
             bound_to: options.unbound(),
             state: State::Closed,
