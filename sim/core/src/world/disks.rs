@@ -176,10 +176,10 @@ fn disk_fault(kind: &str, details: std::fmt::Arguments<'_>) -> (String, Payload)
 pub(crate) fn announce_disk_change() -> bool {
     let due = with(|world| {
         let listener = world.listeners.disk.as_ref()?;
-        std::mem::take(&mut world.disks.has_changed).then(|| (listener.clone(), world.kernel.here()))
+        let has_changed = std::mem::take(&mut world.disks.has_changed);
+        has_changed.then(|| (listener.clone(), world.kernel.here()))
     });
-    due.is_none_or(|(listener, node)| {
-        listener(node);
-        with(|world| world.kernel.is_up(node))
-    })
+    let Some((listener, node)) = due else { return true };
+    listener(node);
+    with(|world| world.kernel.is_up(node))
 }

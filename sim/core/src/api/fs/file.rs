@@ -334,8 +334,10 @@ impl File {
     ) -> io::Result<()> {
         self.with(|world, inode| {
             let done = world.disk().begin_change().and_then(|stamp| change(&mut inode.content.borrow_mut(), stamp));
-            let done = done.inspect(|()| note_change(world, inode));
-            let done = done.inspect_err(|error| world.record_refusal(op, &self.path, error));
+            match &done {
+                Ok(()) => note_change(world, inode),
+                Err(error) => world.record_refusal(op, &self.path, error),
+            }
             world.record_disk_op(op, inode.number, end ^ (end - start) << 32 ^ u64::from(done.is_err()) << 63, || {
                 if start == end { format!("{}: {end}", self.path) } else { format!("{}: {start} to {end}", self.path) }
             });

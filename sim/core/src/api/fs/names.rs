@@ -52,7 +52,11 @@ pub async fn mkdir(at: &Dentry, mode: u32) -> io::Result<()> {
 /// mknod(2). Returns the number of the new inode.
 pub async fn mknod(at: &Dentry, mode: u32) -> io::Result<u64> {
     let mut number = 0;
-    change("create", &at.path, "", |disk| disk.create_node(at, mode).map(|created| number = created)).await?;
+    let create = |disk: &mut Disk| {
+        number = disk.create_node(at, mode)?;
+        Ok(())
+    };
+    change("create", &at.path, "", create).await?;
     Ok(number)
 }
 

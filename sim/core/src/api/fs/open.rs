@@ -124,9 +124,11 @@ impl OpenOptions {
                 return Err(error::too_many_links());
             }
             if !is_new {
-                let stamp = (wanted & W_OK != 0).then(|| disk.begin_change()).transpose()?;
+                let stamp = if wanted & W_OK != 0 { Some(disk.begin_change()?) } else { None };
                 at.caller.may(wanted, inode.attributes.get())?;
-                if let Some(stamp) = stamp.filter(|_| self.truncate) {
+                if self.truncate
+                    && let Some(stamp) = stamp
+                {
                     inode.content.borrow_mut().set_len(0, stamp)?;
                     Attributes::modify(&inode.attributes, at.caller.now);
                 }

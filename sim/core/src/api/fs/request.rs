@@ -15,10 +15,12 @@ use crate::world::{self, World};
 pub(super) async fn read(path: &str, bytes: usize) -> io::Result<Option<Draw>> {
     let number = Request::new(Operation::Read(bytes as u64)).await;
     world::with(|world| {
-        world.disk().device.end_read(number).inspect_err(|_| {
+        let read = world.disk().device.end_read(number);
+        if read.is_err() {
             world.effects.read_errors += 1;
             world.record_disk_fault("read failed", path);
-        })
+        }
+        read
     })
 }
 
@@ -26,10 +28,12 @@ pub(super) async fn read(path: &str, bytes: usize) -> io::Result<Option<Draw>> {
 pub(super) async fn write(path: &str) -> Result<(), Draw> {
     let number = Request::new(Operation::Write).await;
     world::with(|world| {
-        world.disk().device.end_write(number).inspect_err(|_| {
+        let written = world.disk().device.end_write(number);
+        if written.is_err() {
             world.effects.write_errors += 1;
             world.record_disk_fault("write failed", path);
-        })
+        }
+        written
     })
 }
 
@@ -44,10 +48,8 @@ pub(super) async fn sync(path: &str, bytes: Option<u64>) -> Synced {
                 world.effects.sync_errors += 1;
                 let aborts = world.disk().device.aborted.is_some();
                 world.effects.aborted += u64::from(aborts);
-                world.record_disk_fault(
-                    if aborts { "sync failed and aborted the journal" } else { "sync failed" },
-                    path,
-                );
+                let what = if aborts { "sync failed and aborted the journal" } else { "sync failed" };
+                world.record_disk_fault(what, path);
             }
             Synced::Lied => {
                 world.effects.lies += 1;
@@ -72,18 +74,31 @@ pub(super) fn flip(path: &str, bytes: &mut [u8], bit: Draw) {
 
 /// An operation that has begun.
 struct InProgress {
+    node: NodeId,
     timing: Timing,
+    /// The timer for its end, and the time for which that is set.
     timer: Option<(TimerId, u64)>,
     was_stalled: bool,
     /// Whether the device lists the operation as waiting.
     is_listed: bool,
 }
 
+impl InProgress {
+    /// Begins an operation on the disk of the running node.
+    #[inline]
+    fn begin(world: &mut World, operation: Operation) -> InProgress {
+        let (node, now) = (world.kernel.here(), world.kernel.now);
+        let timing = world.disk_of(node).device.begin(now, operation);
+        world.effects.disk_queued += u64::from(timing.start > now);
+        InProgress { node, timing, timer: None, was_stalled: false, is_listed: false }
+    }
+}
+
 /// Waits until the device has completed an operation, and returns the operation's number.
 struct Request {
     operation: Operation,
-    /// The node and the state of the operation, once it has begun.
-    in_progress: Option<(NodeId, InProgress)>,
+    /// Present from the first poll on.
+    in_progress: Option<InProgress>,
 }
 
 impl Request {
@@ -96,18 +111,9 @@ impl Request {
         if !world.kernel.current.alive {
             return Poll::Pending;
         }
-        let (now, operation) = (world.kernel.now, self.operation);
-        let (node, op) = match &mut self.in_progress {
-            Some((node, op)) => (*node, op),
-            none => {
-                let here = world.kernel.here();
-                let timing = world.disk_of(here).device.begin(now, operation);
-                let op = InProgress { timing, timer: None, was_stalled: false, is_listed: false };
-                world.effects.disk_queued += u64::from(op.timing.start > now);
-                (here, &mut none.insert((here, op)).1)
-            }
-        };
-        let device = &mut world.disk_of(node).device;
+        let now = world.kernel.now;
+        let op = self.in_progress.get_or_insert_with(|| InProgress::begin(world, self.operation));
+        let device = &mut world.disk_of(op.node).device;
         if op.is_listed
             && let Some(waiting) = device.waiting.get(&op.timing.number)
         {
@@ -117,7 +123,7 @@ impl Request {
         let stalled = device.stalls > 0;
         if !stalled && now >= due {
             let number = op.timing.number;
-            self.cancel(world);
+            self.release(world);
             return Poll::Ready(number);
         }
         // A faster device shortens queue and transfer, and the end of a stall has no timer. In both cases the device
@@ -147,14 +153,14 @@ impl Request {
         Poll::Pending
     }
 
-    /// The operation's future was dropped.
-    fn cancel(&mut self, world: &mut World) {
-        let Some((node, op)) = self.in_progress.take() else { return };
+    /// Frees the timer and the place among the waiting operations, when the operation ends or its future is dropped.
+    fn release(&mut self, world: &mut World) {
+        let Some(op) = self.in_progress.take() else { return };
         if let Some((timer, at)) = op.timer {
             world.kernel.cancel_timer(timer, at);
         }
         if op.is_listed {
-            let waiting = world.disk_of(node).device.waiting.remove(&op.timing.number);
+            let waiting = world.disk_of(op.node).device.waiting.remove(&op.timing.number);
             world.kernel.discard(waiting.map(|waiting| waiting.waker));
         }
     }
@@ -171,7 +177,7 @@ impl Future for Request {
 impl Drop for Request {
     fn drop(&mut self) {
         if self.in_progress.is_some() {
-            world::try_with(|world| self.cancel(world));
+            world::try_with(|world| self.release(world));
         }
     }
 }

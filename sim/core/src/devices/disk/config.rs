@@ -1,7 +1,5 @@
 //! The settings of a disk, and patches of them.
 
-use std::time::Duration;
-
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -59,7 +57,7 @@ pub struct DiskConfig {
 impl Default for DiskConfig {
     /// Returns the settings of a fault-free solid-state disk, with 20 to 100 µs per read and 100 µs to 1 ms per sync.
     fn default() -> Self {
-        let us = |n| Time::new(Duration::from_micros(n));
+        let us = Time::from_micros;
         DiskConfig {
             model: FileSystem::Posix,
             read: Latency::Uniform(us(20), us(100)),

@@ -50,7 +50,8 @@ impl Handle {
     /// Ends a sync. Returns whether it fails: each handle reports each failure of the file once.
     pub(crate) fn reports_failure(&self, has_failed: bool) -> bool {
         self.inode.errors.update(|errors| errors + u32::from(has_failed));
-        self.errors.replace(self.inode.errors.get()) != self.errors.get()
+        let reported = self.errors.replace(self.inode.errors.get());
+        reported != self.inode.errors.get()
     }
 }
 

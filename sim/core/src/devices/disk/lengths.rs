@@ -100,9 +100,9 @@ impl Lengths {
     /// Forgets the changes up to the sequence number `since`; the durable length is `len`.
     pub(super) fn settle(&mut self, since: u64, len: u64) {
         self.changes.retain(|change| change.last > since);
-        self.forgotten.take_if(|last| *last <= since);
-        self.forgotten_cut.take_if(|cut| cut.last <= since);
-        self.gap.take_if(|gap| *gap < len || self.changes.is_empty());
+        self.forgotten = self.forgotten.filter(|&last| last > since);
+        self.forgotten_cut = self.forgotten_cut.filter(|cut| cut.last > since);
+        self.gap = self.gap.filter(|&gap| gap >= len && !self.changes.is_empty());
         match self.changes.first_mut() {
             Some(change) => (change.first, change.from) = (change.first.max(since + 1), len),
             None => self.stops.clear(),

@@ -46,8 +46,7 @@ pub(crate) use content::Content;
 pub(crate) use crash::Counts;
 pub(crate) use device::{Operation, Synced, Timing, Waiting};
 pub(crate) use inode::{Handle, Inode};
-pub use metadata::Attributes;
-pub use metadata::Metadata;
+pub use metadata::{Attributes, Metadata};
 pub use model::FileSystem;
 pub(crate) use pages::Pages;
 pub use path::{path_from_bytes, path_to_bytes};
@@ -298,7 +297,9 @@ impl Disk {
         }
         let (mut first, mut last) = (self.sequence, 0);
         let mut see = |seq: u64| (first, last) = (first.min(seq), last.max(seq));
-        self.namespace.inodes().values().for_each(|inode| inode.content.borrow().unsynced().for_each(&mut see));
+        for inode in self.namespace.inodes().values() {
+            inode.content.borrow().unsynced().for_each(&mut see);
+        }
         self.namespace.unsynced().for_each(&mut see);
         CrashDraws::drawn(key, crash, (first, last), self.model)
     }
@@ -385,9 +386,7 @@ impl Disk {
 
     /// A range of the durable bytes of a file; `None` if the file or the range is not durable.
     pub(crate) fn durable(&self, path: &str, from: u64, to: u64) -> Option<Vec<u8>> {
-        let inode = self.namespace.durable_file(path)?;
-        let content = inode.content.borrow();
-        content.durable_bytes(from, to)
+        self.namespace.durable_file(path)?.content.borrow().durable_bytes(from, to)
     }
 
     /// Whether every crash outcome preserves this range of a file.

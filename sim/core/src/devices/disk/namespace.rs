@@ -100,7 +100,9 @@ impl Namespace {
         if !self.model.allows(Behaviour::SyncOrphansEntries) {
             after.extend(anchors.drain(..));
         }
-        after.extend(self.changes.last().filter(|_| !self.model.allows(Behaviour::NamesOutOfOrder)));
+        if !self.model.allows(Behaviour::NamesOutOfOrder) {
+            after.extend(self.changes.last());
+        }
         let is_creation = match &sets[..] {
             [EntryUpdate { value: Some(Entry::File(inode)), .. }] => inode.links.get() == 0,
             sets => matches!(sets, [EntryUpdate { value: Some(_), .. }]),
@@ -198,20 +200,26 @@ impl Namespace {
             let mut vacant = 0;
             for EntryUpdate { dir, name, value } in &mut change.sets {
                 let Some(dir) = self.dirs.get_mut(dir).filter(|dir| !dir.cached.contains_key(name)) else { continue };
-                value.take_if(|entry| is_file(entry));
+                if value.as_ref().is_some_and(is_file) {
+                    *value = None;
+                }
                 if dir.durable.get(name).is_some_and(is_file) {
                     dir.durable.remove(name);
                 }
                 vacant += 1;
             }
-            change.unlinks.take_if(|unlinked| *unlinked == file && vacant == change.sets.len());
+            if change.unlinks == Some(file) && vacant == change.sets.len() {
+                change.unlinks = None;
+            }
         }
     }
 
     /// Makes the wanted changes and their dependencies durable. Returns their number.
     pub(super) fn commit_all(&mut self, wanted: impl Fn(&Change) -> bool) -> u64 {
         let closure = self.changes.closure(wanted);
-        closure.iter().for_each(|&id| self.commit(id));
+        for &id in &closure {
+            self.commit(id);
+        }
         if std::mem::take(&mut self.has_garbage) {
             self.sweep();
         }
@@ -256,15 +264,21 @@ impl Namespace {
 
     /// Applies a crash that keeps only these changes.
     pub(crate) fn apply_crash(&mut self, kept: &BTreeSet<u64>) {
-        self.inodes().values().for_each(|inode| inode.links.set(0));
-        kept.iter().for_each(|&id| self.commit(id));
-        self.changes.take_all();
+        for inode in self.inodes().values() {
+            inode.links.set(0);
+        }
+        for &id in kept {
+            self.commit(id);
+        }
+        self.changes.clear();
         for dir in self.dirs.values_mut() {
             dir.cached = dir.durable.clone();
         }
         self.index_changes();
         self.sweep();
-        self.cached().iter().for_each(|(_, inode)| inode.links.update(|links| links + 1));
+        for (_, inode) in self.cached() {
+            inode.links.update(|links| links + 1);
+        }
         let links: Vec<(DirNo, DirNo)> =
             self.dirs.iter().flat_map(|(&above, dir)| below(&dir.cached).map(move |dir| (above, dir))).collect();
         for (above, dir) in links {
@@ -361,20 +375,16 @@ impl Namespace {
     pub(crate) fn durable_file(&self, path: &str) -> Option<Rc<Inode>> {
         let mut at = &Entry::Dir(ROOT);
         for part in path::parts(path) {
-            let Entry::Dir(dir) = at else { return None };
-            at = self.dirs.get(dir)?.durable.get(part)?;
+            at = self.dirs.get(&directory(at)?)?.durable.get(part)?;
         }
-        match at {
-            Entry::File(inode) => Some(inode.clone()),
-            Entry::Dir(_) => None,
-        }
+        file(at).cloned()
     }
 
     /// The file that has this path now and after every crash outcome.
     pub(crate) fn surviving_file(&self, path: &str) -> Option<Rc<Inode>> {
-        let mut at = Entry::Dir(ROOT);
+        let mut at = &Entry::Dir(ROOT);
         for part in path::parts(path) {
-            let Entry::Dir(number) = at else { return None };
+            let number = directory(at)?;
             let dir = self.dirs.get(&number)?;
             let entry = dir.cached.get(part)?;
             let is_it = |other: Option<&Entry>| other.is_some_and(|other| other.is(entry));
@@ -385,23 +395,23 @@ impl Namespace {
             if is_touched || !is_it(dir.durable.get(part)) {
                 return None;
             }
-            at = entry.clone();
+            at = entry;
         }
-        match at {
-            Entry::File(inode) => Some(inode),
-            Entry::Dir(_) => None,
-        }
+        file(at).cloned()
     }
 
     /// All files that may exist before or after a crash, by inode number.
     pub(crate) fn inodes(&self) -> BTreeMap<u64, Rc<Inode>> {
         let of_dirs = self.dirs.values().flat_map(|dir| dir.cached.values().chain(dir.durable.values()));
         let of_changes = self.changes.iter().flat_map(|(_, change)| &change.sets).filter_map(|set| set.value.as_ref());
-        let files = of_dirs.chain(of_changes).filter_map(|entry| match entry {
-            Entry::File(inode) => Some((inode.number, inode.clone())),
-            Entry::Dir(_) => None,
-        });
-        files.collect()
+        of_dirs.chain(of_changes).filter_map(file).map(|inode| (inode.number, inode.clone())).collect()
+    }
+}
+
+fn file(entry: &Entry) -> Option<&Rc<Inode>> {
+    match entry {
+        Entry::File(inode) => Some(inode),
+        Entry::Dir(_) => None,
     }
 }
 

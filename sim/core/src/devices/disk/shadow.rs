@@ -198,7 +198,9 @@ impl Shadow {
     pub(super) fn became_durable(&mut self, version: Version, since: u64) {
         self.durable = Some(version.block);
         self.retain_versions(|older| older.seq > since);
-        self.forgotten.take_if(|span| span.end <= version.until);
+        if self.forgotten.as_ref().is_some_and(|span| span.end <= version.until) {
+            self.forgotten = None;
+        }
     }
 
     /// The future of the sync in progress was dropped: each of its sectors may or may not have been written.

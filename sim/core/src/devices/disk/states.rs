@@ -17,29 +17,36 @@ use crate::trace::digest::ValueHasher;
 /// The answers to a sequence of choices.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Choices {
-    /// Each answer, and the number of its alternatives.
-    digits: Vec<(usize, usize)>,
+    digits: Vec<Digit>,
+    /// The number of choices that were asked for so far.
     asked: usize,
-    /// Gives the first answer to each choice, in place of 0.
+    /// Draws the answer to a new choice. Without it, that is the first alternative.
     draw: Option<Draw>,
 }
 
+/// The answer to one choice.
+#[derive(Clone, Debug)]
+struct Digit {
+    answer: usize,
+    alternatives: usize,
+}
+
 impl Choices {
-    /// The answer to the next choice among `n` alternatives.
-    pub(super) fn choose(&mut self, n: usize) -> usize {
+    /// The answer to the next choice among so many alternatives.
+    pub(super) fn choose(&mut self, alternatives: usize) -> usize {
         if self.asked == self.digits.len() {
-            let first = self.draw.map_or(0, |draw| split(draw, self.asked as u64).below(n as u64));
-            self.digits.push((first as usize, n));
+            let answer = self.draw.map_or(0, |draw| split(draw, self.asked as u64).below(alternatives as u64));
+            self.digits.push(Digit { answer: answer as usize, alternatives });
         }
         self.asked += 1;
-        self.digits[self.asked - 1].0
+        self.digits[self.asked - 1].answer
     }
 
     /// The next sequence of answers; `None` after the last.
     fn next(mut self) -> Option<Choices> {
-        let last = self.digits.iter().rposition(|&(answer, n)| answer + 1 < n)?;
+        let last = self.digits.iter().rposition(|digit| digit.answer + 1 < digit.alternatives)?;
         self.digits.truncate(last + 1);
-        self.digits[last].0 += 1;
+        self.digits[last].answer += 1;
         Some(self)
     }
 }
@@ -86,7 +93,7 @@ impl CrashStates<'_> {
         })
     }
 
-    /// Whether [`CrashStates::all`] lacks some, since too many directory operations, of a length or of a sector were
+    /// Whether [`CrashStates::all`] lacks some, since too many changes of names, of a length or of a sector were
     /// unsynced.
     pub fn is_incomplete(&self) -> bool {
         self.disk.namespace.has_merged() || self.inodes.values().any(|inode| inode.content.borrow().has_forgotten())
@@ -102,7 +109,9 @@ impl CrashStates<'_> {
         let draws = CrashDraws::chosen(choices, self.disk.model);
         let changes = self.disk.surviving_changes(&draws);
         let mut latest = self.directories.borrow_mut();
-        latest.take_if(|directories| directories.changes != changes);
+        if latest.as_ref().is_some_and(|cached| cached.changes != changes) {
+            *latest = None;
+        }
         let Directories { settled, unsettled, .. } = latest.get_or_insert_with(|| self.directories(changes));
         let mut hash = *settled;
         for (number, names) in unsettled {
@@ -110,7 +119,9 @@ impl CrashStates<'_> {
             let survival =
                 content.survival(*number, self.disk.committed, &draws, &|draw| stale_block(&self.inodes, draw));
             let bytes = survived(content.bytes.clone(), &survival).hash();
-            hash = names.iter().fold(hash, |sum, name| sum.wrapping_add(ValueHasher::hash(&(name, bytes))));
+            for &name in names.iter() {
+                hash = add_entry(hash, name, bytes);
+            }
         }
         CrashState { hash, choices: Choices { asked: 0, ..draws.choices.take() } }
     }
@@ -120,13 +131,17 @@ impl CrashStates<'_> {
         for entry @ (_, _, number) in &self.disk.namespace.reachable_after(&changes) {
             let name = ValueHasher::hash(entry);
             match self.inodes.get(number).map(|inode| inode.content.borrow()) {
-                Some(content) if !content.is_settled() => unsettled.entry(*number).or_default().push(name),
-                content => {
-                    let bytes = content.map_or(0, |content| content.bytes.hash());
-                    settled = settled.wrapping_add(ValueHasher::hash(&(name, bytes)));
-                }
+                // A directory has no bytes.
+                None => settled = add_entry(settled, name, 0),
+                Some(content) if content.is_settled() => settled = add_entry(settled, name, content.bytes.hash()),
+                Some(_) => unsettled.entry(*number).or_default().push(name),
             }
         }
         Directories { changes, settled, unsettled }
     }
+}
+
+/// Adds an entry to the hash of a state, given the hashes of its name and of its bytes.
+fn add_entry(sum: u64, name: u64, bytes: u64) -> u64 {
+    sum.wrapping_add(ValueHasher::hash(&(name, bytes)))
 }

@@ -199,10 +199,8 @@ impl Content {
 
     /// Evicts what failed syncs have dropped, so that reads show the durable bytes. Returns the number of sectors.
     pub(crate) fn evict(&mut self) -> u64 {
-        let loses_blocks = self
-            .evict_at
-            .take()
-            .is_some_and(|at| self.extents.space.model.does(Behaviour::DroppedBlockUnreadable, Draw(at)));
+        let (due, model) = (self.evict_at.take(), self.extents.space.model);
+        let loses_blocks = due.is_some_and(|at| model.does(Behaviour::DroppedBlockUnreadable, Draw(at)));
         let dropped = self.shadows.iter().filter(|(_, shadow)| shadow.is_dropped());
         let dropped: Vec<u64> = dropped.map(|(&sector, _)| sector).collect();
         for &sector in &dropped {

@@ -1,7 +1,5 @@
 //! One directed link between two nodes: latency, faults, partitions and clogs.
 
-use std::time::Duration;
-
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -72,11 +70,11 @@ impl Default for LinkConfig {
     /// Returns the settings of a fault-free LAN, with a latency of 100 to 500 µs.
     fn default() -> Self {
         LinkConfig {
-            latency: Latency::Uniform(Time::new(Duration::from_micros(100)), Time::new(Duration::from_micros(500))),
+            latency: Latency::Uniform(Time::from_micros(100), Time::from_micros(500)),
             loss: 0.0,
             duplicate: 0.0,
             reorder: 0.0,
-            reorder_by: Time::new(Duration::from_millis(10)),
+            reorder_by: Time::from_millis(10),
             corrupt: 0.0,
             bandwidth: Rate::UNLIMITED,
             queue: Size::from_bytes(256 << 10),

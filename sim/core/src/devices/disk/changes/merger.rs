@@ -32,7 +32,9 @@ impl<'a> Merger<'a> {
             for before in take(&mut change.after).into_iter().chain(take(&mut change.anchors)) {
                 dependents.entry(before).or_default().insert(*id);
             }
-            change.sets.iter().for_each(|set| *writers.entry(set.key()).or_default() += 1);
+            for set in &change.sets {
+                *writers.entry(set.key()).or_default() += 1;
+            }
         }
         Merger { list, dependents, absorbed: BTreeMap::new(), writers }
     }
@@ -83,7 +85,9 @@ impl<'a> Merger<'a> {
             let before =
                 if change.sets.is_empty() { self.list.remove(&id).map_or(Vec::new(), |it| it.after) } else { vec![id] };
             for dependent in self.dependents.remove(&id).unwrap_or_default() {
-                self.list.get_mut(&dependent).into_iter().for_each(|dependent| dependent.after.extend(&before));
+                if let Some(dependent) = self.list.get_mut(&dependent) {
+                    dependent.after.extend(&before);
+                }
             }
         }
     }

@@ -138,7 +138,7 @@ impl Changes {
         self.list.remove(&id)
     }
 
-    pub(super) fn take_all(&mut self) {
+    pub(super) fn clear(&mut self) {
         self.list.clear();
     }
 
@@ -180,8 +180,11 @@ impl Changes {
         }
         let old: Vec<u64> = self.list.keys().copied().take(self.list.len() / 2).collect();
         let mut merger = Merger::new(&mut self.list);
-        let targets = old.into_iter().filter_map(|id| merger.merge_into_dependent(id, &is_durable));
-        self.last_merged = targets.fold(self.last_merged, u64::max);
+        for id in old {
+            if let Some(target) = merger.merge_into_dependent(id, &is_durable) {
+                self.last_merged = self.last_merged.max(target);
+            }
+        }
         merger.finish();
         // A merge looks at every update, so its cost is spread over a number of changes that grows with them.
         let updates: usize = self.list.values().map(|change| change.sets.len()).sum();

@@ -54,16 +54,19 @@ impl Disk {
 
     /// Creates a file that does not exist yet.
     pub(crate) fn create(&mut self, at: &Dentry, mode: u32) -> io::Result<Rc<Inode>> {
-        let (seq, inode) = (self.begin_creation(at, S_IFREG)?, self.new_inode(S_IFREG | mode, at.caller, None));
-        self.namespace.add(at, &Entry::File(inode.clone()), seq);
-        Ok(inode)
+        self.create_inode(at, S_IFREG | mode, None)
     }
 
     /// Creates an empty file of the type that `mode` has, such as a socket or a FIFO. Returns the number of its inode.
     pub(crate) fn create_node(&mut self, at: &Dentry, mode: u32) -> io::Result<u64> {
-        let (seq, inode) = (self.begin_creation(at, S_IFREG)?, self.new_inode(mode, at.caller, None));
+        Ok(self.create_inode(at, mode, None)?.number)
+    }
+
+    fn create_inode(&mut self, at: &Dentry, mode: u32, target: Option<&str>) -> io::Result<Rc<Inode>> {
+        let seq = self.begin_creation(at, S_IFREG)?;
+        let inode = self.new_inode(mode, at.caller, target);
         self.namespace.add(at, &Entry::File(inode.clone()), seq);
-        Ok(inode.number)
+        Ok(inode)
     }
 
     /// Creates a file without a name, as `O_TMPFILE` does.
@@ -84,9 +87,7 @@ impl Disk {
         if target.is_empty() {
             return Err(error::not_found());
         }
-        let (seq, inode) =
-            (self.begin_creation(at, S_IFLNK)?, self.new_inode(S_IFLNK | 0o777, at.caller, Some(target)));
-        self.namespace.add(at, &Entry::File(inode), seq);
+        self.create_inode(at, S_IFLNK | 0o777, Some(target))?;
         Ok(())
     }
 
@@ -205,8 +206,9 @@ impl Disk {
                 error::busy()
             });
         }
-        // A move may be two changes.
-        let (seq, _) = (self.begin_change()?.seq, self.stamp());
+        // A move may be two changes, so it takes two sequence numbers.
+        let seq = self.begin_change()?.seq;
+        self.stamp();
         let names = &mut self.namespace;
         let (entry, other) = names.check_paths(from, to, how)?;
         if other.is_some_and(|other| other.is(entry)) {
@@ -230,7 +232,8 @@ impl Disk {
         } else {
             names.change(seq, vec![unlink, link], needed);
         }
-        [from, to].into_iter().for_each(|at| names.touch(at));
+        names.touch(from);
+        names.touch(to);
         Ok(())
     }
 }
@@ -250,11 +253,15 @@ impl Namespace {
     /// Sets the times of a directory whose entry has changed, and of the inode that had the name.
     fn touch(&self, at: &Dentry) {
         Attributes::modify(&self.dirs[&at.dir].attributes, at.caller.now);
-        at.entry().into_iter().flatten().for_each(|entry| self.set_ctime(entry, at.caller));
+        if let Ok(Some(entry)) = at.entry() {
+            self.set_ctime(entry, at.caller);
+        }
     }
 
     fn set_ctime(&self, entry: &Entry, caller: Caller) {
-        self.attributes(entry).inspect(|it| it.update(|old| Attributes { ctime: caller.now, ..old }));
+        if let Some(attributes) = self.attributes(entry) {
+            attributes.update(|old| Attributes { ctime: caller.now, ..old });
+        }
     }
 
     fn add(&mut self, at: &Dentry, entry: &Entry, seq: u64) {
@@ -324,7 +331,8 @@ impl Namespace {
         (to, other): (&Dentry, Option<&Entry>),
         returning: Option<&Entry>,
     ) -> io::Result<()> {
-        self.may_change(from).and_then(|()| self.may_change(to))?;
+        self.may_change(from)?;
+        self.may_change(to)?;
         match (entry, other.filter(|_| returning.is_none())) {
             (Entry::Dir(_), Some(Entry::File(_))) => return Err(error::not_a_directory()),
             (Entry::File(_), Some(Entry::Dir(_))) => return Err(error::is_a_directory()),
