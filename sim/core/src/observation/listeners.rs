@@ -29,6 +29,17 @@ pub struct Subscription<T: ?Sized = dyn AnyEvent> {
     pub listener: Listener<T>,
 }
 
+impl<T: ?Sized + 'static> Subscription<T> {
+    /// A subscription that ignores what it gets, and only calls `then`.
+    fn calling(then: Rc<dyn Fn()>, owner: &'static str, scope: Scope) -> Self {
+        let listener = Rc::new(move |_: &Moment, _: &T| {
+            then();
+            Ok(())
+        });
+        Subscription { owner, scope, listener }
+    }
+}
+
 impl<T: ?Sized> Clone for Subscription<T> {
     fn clone(&self) -> Self {
         Subscription { listener: self.listener.clone(), ..*self }
@@ -60,22 +71,17 @@ impl Listeners {
         Rc::make_mut(self.events[dense_id(kind)].get_or_insert_default()).push(subscription);
     }
 
-    /// Calls `then` whenever `owner` has got an event or a note.
-    pub fn follow(&mut self, owner: &str, then: Rc<dyn Fn()>) {
-        fn after<T: ?Sized + 'static>(first: &Subscription<T>, then: Rc<dyn Fn()>) -> Subscription<T> {
-            let listener = Rc::new(move |_: &Moment, _: &T| {
-                then();
-                Ok(())
-            });
-            Subscription { listener, owner: "[images]", scope: first.scope }
+    /// Calls `then` whenever `leader` has got an event or a note. A panic in `then` is attributed to `owner`.
+    pub fn follow(&mut self, leader: &str, owner: &'static str, then: Rc<dyn Fn()>) {
+        for subscriptions in self.events.iter_mut().flatten() {
+            if let Some(followed) = subscriptions.iter().rfind(|one| one.owner == leader) {
+                let follower = Subscription::calling(then.clone(), owner, followed.scope);
+                Rc::make_mut(subscriptions).push(follower);
+            }
         }
-        for all in self.events.iter_mut().flatten() {
-            let follower = all.iter().rfind(|one| one.owner == owner).map(|one| after(one, then.clone()));
-            Rc::make_mut(all).extend(follower);
+        for (kind, followed) in self.notes.clone().iter().filter(|(_, one)| one.owner == leader) {
+            Rc::make_mut(&mut self.notes).push((*kind, Subscription::calling(then.clone(), owner, followed.scope)));
         }
-        let notes = self.notes.iter().filter(|(_, one)| one.owner == owner);
-        let followers: Vec<_> = notes.map(|(kind, one)| (*kind, after(one, then.clone()))).collect();
-        Rc::make_mut(&mut self.notes).extend(followers);
     }
 
     #[inline]

@@ -125,7 +125,7 @@ impl Points {
                 this.events.update(|events| events + 1);
                 this.visit_all();
             });
-            world::with(|world| world.listeners.follow(check, listener));
+            world::with(|world| world.listeners.follow(check, "[images]", listener));
         }
     }
 
