@@ -124,7 +124,9 @@ fn begin(kind: &'static str, hash: u64, op: Rc<dyn AnyOp>) -> Option<usize> {
         world.record_with(node, Kind::Op, |_| (format!("invoke {text}"), Payload::Invocation { kind }));
         Some((world.history.begin(node, kind, world.kernel.now, op.clone()), observation, world.listeners.ops.clone()))
     })?;
-    listeners.iter().for_each(|listener| listener(&observation.moment, kind));
+    for listener in listeners.iter() {
+        listener(&observation.moment, kind);
+    }
     observation.fire_if_due();
     Some(index)
 }

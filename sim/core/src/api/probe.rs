@@ -146,7 +146,7 @@ pub fn buggify(site: &'static Probe) -> bool {
 }
 
 fn fires(site: &'static Probe) -> bool {
-    let fired = world::try_with(|world| {
+    world::with(|world| {
         let node = world.kernel.current.node;
         let fired = world.probes.draw_buggify(site, node);
         if fired && world.kernel.current.alive {
@@ -156,8 +156,7 @@ fn fires(site: &'static Probe) -> bool {
             world.record(node, Kind::Fault, |_| format!("buggify {}", site.name));
         }
         fired
-    });
-    fired.unwrap_or(false)
+    })
 }
 
 #[doc(hidden)]

@@ -110,8 +110,8 @@ pub(crate) fn note_framed(bytes: &[u8], label: &str, body: &[u8]) {
         };
         remember(bytes, description);
     }
-    if types {
-        MessageType::of(body).inspect(|known| known.note(bytes));
+    if types && let Some(known) = MessageType::of(body) {
+        known.note(bytes);
     }
 }
 
@@ -127,16 +127,12 @@ pub(crate) fn of(bytes: &[u8]) -> Option<Arc<Description>> {
 fn of_value<T: Serialize + ?Sized>(value: &T) -> Description {
     let mut builder = Builder::summary(LIMIT);
     let _ = value.serialize(&mut builder);
-    Description::of(builder)
+    let name = builder.kind().to_owned();
+    let data = builder.finish();
+    Description { name, text: data.to_string(), data: Arc::new(data) }.truncated()
 }
 
 impl Description {
-    fn of(builder: Builder) -> Description {
-        let name = builder.kind().to_owned();
-        let data = builder.finish();
-        Description { name, text: data.to_string(), data: Arc::new(data) }.truncated()
-    }
-
     /// Limits the length of the text.
     fn truncated(mut self) -> Description {
         if self.text.len() > LIMIT {

@@ -50,16 +50,14 @@ pub mod wait_queue;
 
 pub use check::Violation;
 pub use diagnostic::{Diagnostic, Level};
-pub use effects::Counters;
-pub use effects::Effects;
+pub use effects::{Counters, Effects};
 pub use errno::Errno;
 pub use failure::{Failure, FailureKind};
 pub use glob::glob_matches;
 pub use ids::{Addr, GroupId, NodeId};
 pub use intern::intern;
 pub use latency::Latency;
-pub use nodes::NodeSpec;
-pub use nodes::{OPERATOR, ZONES, of_role};
+pub use nodes::{NodeSpec, OPERATOR, ZONES, of_role};
 pub use phase::Phase;
 pub use problem::Problem;
 pub(crate) use secrets::Secrets;

@@ -2,8 +2,8 @@
 
 use std::fmt::{self, Debug};
 
-use ::check::Outcome;
 pub use ::check::transactions::*;
+use ::check::{Operation, Outcome};
 use serde::{Deserialize, Serialize};
 
 use super::{Check, Details, Finished, Verdict, Violation};
@@ -80,33 +80,33 @@ impl Check for Isolated {
         if let Some(verdict) = run.without_a_success::<Txn>() {
             return Ok(verdict);
         }
-        let mut level: Option<Level> = None;
-        let operations = run.history.of::<Txn>().into_iter();
-        let transactions: Vec<Transaction> = operations
-            .map(|operation| {
-                level = Some(level.map_or(operation.op.level, |level| level.common(operation.op.level)));
-                let (status, accesses) = match operation.outcome {
-                    Outcome::Ok { at, ret } => (Status::Committed { at }, ret),
-                    Outcome::Failed { .. } => (Status::Aborted, operation.op.accesses),
-                    Outcome::Unknown => (Status::Unknown, operation.op.accesses),
-                };
-                Transaction { process: operation.process, invoked: operation.invoked, accesses, status }
-            })
-            .collect();
-        let Some(level) = level else { return Ok(Verdict::Pass) };
+        let operations = run.history.of::<Txn>();
+        let levels = operations.iter().map(|operation| operation.op.level);
+        let Some(level) = levels.reduce(Level::common) else { return Ok(Verdict::Pass) };
+        let transactions: Vec<Transaction> = operations.into_iter().map(transaction).collect();
         let report = check_named(&transactions, &|process| run.client_of(process), run.budget);
         if let Some(both) = report.ambiguous {
             let [one, other] = both.map(|nth| &transactions[nth].accesses);
             return Err(format!("the values written to a key must be unique, but {one:?} and {other:?} share one"));
         }
-        let unviolated = match report.holds(level) {
-            true => Verdict::Pass,
-            false => Verdict::Unknown(format!("found neither a violation nor a version order that is {level}")),
-        };
-        Ok(report.worst(level).map_or(unviolated, |anomaly| {
-            let text = format!("the transactions are not {level}\n{}", anomaly.explanation);
-            let violation = Violation::about(anomaly.name(), text).at(anomaly.at);
-            Verdict::Fail(Violation { details: Some(Box::new(Details::Cycle(anomaly.cycle.clone()))), ..violation })
-        }))
+        Ok(match report.worst(level) {
+            Some(anomaly) => {
+                let text = format!("the transactions are not {level}\n{}", anomaly.explanation);
+                let details = Some(Box::new(Details::Cycle(anomaly.cycle.clone())));
+                Verdict::Fail(Violation { details, ..Violation::about(anomaly.name(), text).at(anomaly.at) })
+            }
+            None if report.holds(level) => Verdict::Pass,
+            None => Verdict::Unknown(format!("found neither a violation nor a version order that is {level}")),
+        })
     }
+}
+
+/// An operation as the checker takes it. Only a committed one has the results of its reads.
+fn transaction(Operation { process, op, invoked, outcome }: Operation<Txn, Vec<Access>>) -> Transaction {
+    let (status, accesses) = match outcome {
+        Outcome::Ok { at, ret } => (Status::Committed { at }, ret),
+        Outcome::Failed { .. } => (Status::Aborted, op.accesses),
+        Outcome::Unknown => (Status::Unknown, op.accesses),
+    };
+    Transaction { process, invoked, accesses, status }
 }

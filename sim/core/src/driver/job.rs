@@ -11,7 +11,7 @@ use crate::api::time::nanos;
 use crate::base::NodeId;
 use crate::fault::{Fault, InFlight};
 use crate::kernel::Stop;
-use crate::world;
+use crate::world::{self, has_failed};
 
 /// The role of the nodes that [`Sim::client`] adds.
 const ROLE: &str = "client";
@@ -226,10 +226,6 @@ impl Sim {
         let groups = sides.filter(|side: &Vec<NodeId>| !side.is_empty()).collect();
         self.inject(Fault::Partition { groups, in_flight: InFlight::Drop })
     }
-}
-
-fn has_failed() -> bool {
-    world::has_failed()
 }
 
 fn not_done(within: Duration) -> WaitError {

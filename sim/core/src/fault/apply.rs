@@ -38,15 +38,22 @@ pub fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
             (text.to_owned(), Payload::Fault(traced(world, id, fault)))
         });
         if let Some(coverage) = &mut world.coverage {
-            fault.targets().into_iter().flatten().for_each(|&node| coverage.fault(node, fault.name()));
+            for &node in fault.targets().into_iter().flatten() {
+                coverage.fault(node, fault.name());
+            }
         }
     });
     match fault {
         Fault::Crash(nodes) => world::crash(nodes, Crash::Power),
         Fault::Kill(nodes) => world::crash(nodes, Crash::Process),
         Fault::Terminate(nodes) => {
-            let has_no_server = |node: &NodeId| !signal_server(*node, None, libc::SIGTERM);
-            world::crash(&nodes.iter().copied().filter(has_no_server).collect::<Vec<_>>(), Crash::Process);
+            let mut without_server = Vec::new();
+            for &node in nodes {
+                if !signal_server(node, None, libc::SIGTERM) {
+                    without_server.push(node);
+                }
+            }
+            world::crash(&without_server, Crash::Process);
         }
         Fault::KillProcess { nodes, matching } => {
             for &node in nodes {
@@ -61,20 +68,14 @@ pub fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
             world::crash(nodes, Crash::Power);
             booting.into_iter().for_each(|node| world::boot(node));
         }
-        Fault::Reconfigure { nodes, with } => {
-            nodes.iter().for_each(|&node| hooks.reconfigure(node, id, Some(with)));
-            restart_with_new_code(nodes, Crash::Power, hooks);
-        }
-        Fault::RestartAs { nodes, .. } => {
-            nodes.iter().for_each(|&node| hooks.reconfigure(node, id, fault.parameters().as_ref()));
-            restart_with_new_code(nodes, Crash::Process, hooks);
-        }
+        Fault::Reconfigure { nodes, with } => restart_with(nodes, id, Some(with), Crash::Power, hooks),
+        Fault::RestartAs { nodes, .. } => restart_with(nodes, id, fault.parameters().as_ref(), Crash::Process, hooks),
         Fault::Action { name, args, on } => {
             if let Some((operator, action)) = hooks.action(name, args, on.as_deref()) {
                 world::spawn_on(operator, action);
             }
         }
-        _ => wake(world::with(|world| switch(world, id, fault, Switch::On))),
+        _ => switch(id, fault, Switch::On),
     }
 }
 
@@ -85,13 +86,10 @@ fn signal_server(node: NodeId, matching: Option<&str>, signal: i32) -> bool {
     let now = world::now();
     let draw = world::with(|world| world.node(node).random.draw(u64::MAX, now).0);
     let Some(index) = draw.checked_rem(processes.len() as u64) else { return false };
-    world::programs(node).iter().for_each(|program| program.signal(processes[index as usize], signal));
+    for program in world::programs(node) {
+        program.signal(processes[index as usize], signal);
+    }
     true
-}
-
-/// Wakes foreign wakers, with the world released.
-fn wake(wakers: Vec<Waker>) {
-    wakers.into_iter().for_each(Waker::wake);
 }
 
 /// Undoes a fault. A crashed node boots, unless another fault holds it down.
@@ -109,47 +107,51 @@ pub fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
             if let Fault::Terminate(_) = fault {
                 world::crash(nodes, Crash::Process);
             }
-            nodes.iter().filter(|&&node| !hooks.is_held_down(node)).for_each(|&node| world::boot(node));
+            boot_unless_held_down(nodes, hooks);
         }
         Fault::AbortJournal(nodes) => {
-            wake(world::with(|world| switch(world, id, fault, Switch::Off)));
+            switch(id, fault, Switch::Off);
             let has_ended = |node: &NodeId| world::with(|world| world.disk_of(*node).device.aborted.is_some());
             world::crash(&nodes.iter().copied().filter(has_ended).collect::<Vec<_>>(), Crash::Power);
-            nodes.iter().filter(|&&node| !hooks.is_held_down(node)).for_each(|&node| world::boot(node));
+            boot_unless_held_down(nodes, hooks);
         }
         Fault::KillProcess { .. } | Fault::PowerCycle(_) | Fault::RestartAs { .. } | Fault::Action { .. } => {}
-        Fault::Reconfigure { nodes, .. } => {
-            nodes.iter().for_each(|&node| hooks.reconfigure(node, id, None));
-            restart_with_new_code(nodes, Crash::Power, hooks);
-        }
-        _ => wake(world::with(|world| switch(world, id, fault, Switch::Off))),
+        Fault::Reconfigure { nodes, .. } => restart_with(nodes, id, None, Crash::Power, hooks),
+        _ => switch(id, fault, Switch::Off),
     }
 }
 
-/// A node that another fault holds down gets the new code at its next boot.
-fn restart_with_new_code(nodes: &[NodeId], crash: Crash, hooks: &dyn SystemHooks) {
+fn boot_unless_held_down(nodes: &[NodeId], hooks: &dyn SystemHooks) {
+    for &node in nodes {
+        if !hooks.is_held_down(node) {
+            world::boot(node);
+        }
+    }
+}
+
+/// Restarts nodes with the parameters of a fault, or with `None` without them. A node that another fault holds down
+/// gets the new code at its next boot.
+fn restart_with(nodes: &[NodeId], id: u32, with: Option<&toml::Table>, crash: Crash, hooks: &dyn SystemHooks) {
+    for &node in nodes {
+        hooks.reconfigure(node, id, with);
+    }
     world::crash(nodes, crash);
     for &node in nodes {
         if let Some(main) = hooks.main_of(node) {
             world::set_main(node, main);
         }
     }
-    nodes.iter().filter(|&&node| !hooks.is_held_down(node)).for_each(|&node| world::boot(node));
+    boot_unless_held_down(nodes, hooks);
 }
 
 /// The directed links that a fault cuts.
 fn cuts(fault: &Resolved, all: usize) -> Vec<(NodeId, NodeId)> {
     let mut links = Vec::new();
-    let mut both = |a: NodeId, b: NodeId| {
-        if a != b {
-            links.extend([(a, b), (b, a)]);
-        }
-    };
     match fault {
         Fault::Partition { groups, .. } => {
             for (i, group) in groups.iter().enumerate() {
                 for other in &groups[i + 1..] {
-                    group.iter().for_each(|&a| other.iter().for_each(|&b| both(a, b)));
+                    links.extend(pairs(group, other).flat_map(|(a, b)| [(a, b), (b, a)]));
                 }
             }
         }
@@ -158,7 +160,7 @@ fn cuts(fault: &Resolved, all: usize) -> Vec<(NodeId, NodeId)> {
                 for b in (0..all as u16).map(NodeId) {
                     // Between two isolated nodes the link would be listed from either end.
                     if !nodes.contains(&b) || a < b {
-                        both(a, b);
+                        links.extend([(a, b), (b, a)]);
                     }
                 }
             }
@@ -199,71 +201,65 @@ enum Switch {
     Off,
 }
 
-/// Switches a fault of CPUs, clocks, links or disks on or off. Returns the foreign wakers to wake.
-fn switch(world: &mut World, id: u32, fault: &Resolved, to: Switch) -> Vec<Waker> {
+/// Switches a fault of CPUs, clocks, links or disks on or off.
+fn switch(id: u32, fault: &Resolved, to: Switch) {
     let on = to == Switch::On;
+    let foreign = world::with(|world| {
+        let mut wakers = Vec::new();
+        match fault {
+            Fault::Buggify(points) => {
+                world.probes.force_buggify(world.seed, if on { 1 } else { -1 }, |name| glob_matches(points, name))
+            }
+            Fault::Partition { in_flight, .. } | Fault::OneWay { in_flight, .. } => {
+                switch_cuts(world, fault, *in_flight, on)
+            }
+            Fault::Isolate(_) | Fault::Ring(_) => switch_cuts(world, fault, InFlight::Drop, on),
+            Fault::Clog { from, to } => {
+                for (a, b) in pairs(from, to) {
+                    if on { world.net.link(a, b).clogged += 1 } else { world.unclog(a, b) }
+                }
+            }
+            Fault::Link { from, to, set } => {
+                for (a, b) in pairs(from, to) {
+                    world.net.link(a, b).patch(world.kernel.now, id, on.then_some(*set));
+                }
+            }
+            Fault::Message(fault) if on => world.fault_message(id, *fault),
+            Fault::Message(_) => world.release_message(id),
+            _ => {
+                for &node in fault.targets().into_iter().flatten() {
+                    wakers.extend(switch_node(world, id, fault, node, on));
+                }
+            }
+        }
+        world.kernel.wake_all(wakers)
+    });
+    foreign.into_iter().for_each(Waker::wake);
+}
+
+/// Switches a fault of one node's CPU, clock or disk. Returns the wakers of the tasks that can go on.
+fn switch_node(world: &mut World, id: u32, fault: &Resolved, node: NodeId, on: bool) -> Vec<Waker> {
     let (now, sign) = (world.kernel.now, if on { 1 } else { -1 });
-    let mut wakers = Vec::new();
     match fault {
-        Fault::Pause(nodes) if on => nodes.iter().for_each(|&node| world.kernel.pause(node)),
-        Fault::Pause(nodes) => nodes.iter().for_each(|&node| world.kernel.resume(node)),
-        Fault::Preempt(nodes) if on => nodes.iter().for_each(|&node| world.preemptions.forced.begin(node, id)),
-        Fault::Preempt(nodes) => wakers.extend(nodes.iter().filter_map(|&node| world.preemptions.forced.end(node, id))),
-        Fault::SlowCpu { nodes, poll } => {
-            nodes.iter().for_each(|&node| world.kernel.slow_down(node, id, on.then(|| poll.nanos())))
-        }
-        Fault::Clock { nodes, offset, drift_ppm } => {
-            nodes.iter().for_each(|&node| world.skew_clock(node, sign * offset.nanos(), sign * drift_ppm));
-        }
-        Fault::Buggify(points) => {
-            world.probes.force_buggify(world.seed, sign as i32, |name| glob_matches(points, name))
-        }
-
-        Fault::Partition { in_flight, .. } | Fault::OneWay { in_flight, .. } => {
-            switch_cuts(world, fault, *in_flight, on)
-        }
-        Fault::Isolate(_) | Fault::Ring(_) => switch_cuts(world, fault, InFlight::Drop, on),
-        Fault::Clog { from, to } if on => pairs(from, to).for_each(|(a, b)| world.net.link(a, b).clogged += 1),
-        Fault::Clog { from, to } => pairs(from, to).for_each(|(a, b)| world.unclog(a, b)),
-        Fault::Link { from, to, set } if on => {
-            pairs(from, to).for_each(|(a, b)| world.net.link(a, b).patch(now, id, *set))
-        }
-        Fault::Link { from, to, .. } => pairs(from, to).for_each(|(a, b)| world.net.link(a, b).unpatch(now, id)),
-        Fault::Message(fault) if on => world.fault_message(id, *fault),
-        Fault::Message(_) => world.release_message(id),
-
-        Fault::Disk { nodes, set } => {
-            wakers.extend(nodes.iter().flat_map(|&node| world.disk_of(node).patch(now, id, on.then_some(**set))));
-        }
-        Fault::DiskStall(nodes) if on => nodes.iter().for_each(|&node| world.disk_of(node).device.stalls += 1),
-        Fault::DiskStall(nodes) => wakers.extend(nodes.iter().flat_map(|&node| world.disk_of(node).device.unstall())),
-        Fault::AbortJournal(nodes) if on => nodes.iter().for_each(|&node| world.disk_of(node).device.aborts += 1),
-        Fault::AbortJournal(nodes) => nodes.iter().for_each(|&node| world.disk_of(node).device.aborts -= 1),
-        Fault::DiskFull { nodes, free } => {
-            nodes.iter().for_each(|&node| world.disk_of(node).fill(id, on.then(|| free.bytes())))
-        }
-        Fault::BitRot { nodes, sectors, files } if on => {
-            nodes.iter().for_each(|&node| world.rot(node, *sectors, files))
-        }
-        Fault::BadSectors { nodes, sectors, files } if on => {
-            nodes.iter().for_each(|&node| world.make_unreadable(node, *sectors, files))
-        }
+        Fault::Pause(_) if on => world.kernel.pause(node),
+        Fault::Pause(_) => world.kernel.resume(node),
+        Fault::Preempt(_) if on => world.preemptions.forced.begin(node, id),
+        Fault::Preempt(_) => return Vec::from_iter(world.preemptions.forced.end(node, id)),
+        Fault::SlowCpu { poll, .. } => world.kernel.slow_down(node, id, on.then(|| poll.nanos())),
+        Fault::Clock { offset, drift_ppm, .. } => world.skew_clock(node, sign * offset.nanos(), sign * drift_ppm),
+        Fault::Disk { set, .. } => return world.disk_of(node).patch(now, id, on.then_some(**set)),
+        Fault::DiskStall(_) if on => world.disk_of(node).device.stalls += 1,
+        Fault::DiskStall(_) => return world.disk_of(node).device.unstall(),
+        Fault::AbortJournal(_) if on => world.disk_of(node).device.aborts += 1,
+        Fault::AbortJournal(_) => world.disk_of(node).device.aborts -= 1,
+        Fault::DiskFull { free, .. } => world.disk_of(node).fill(id, on.then(|| free.bytes())),
+        Fault::BitRot { sectors, files, .. } if on => world.rot(node, *sectors, files),
+        Fault::BadSectors { sectors, files, .. } if on => world.make_unreadable(node, *sectors, files),
         // Damage stays.
         Fault::BitRot { .. } | Fault::BadSectors { .. } => {}
-
-        Fault::Crash(_)
-        | Fault::Kill(_)
-        | Fault::Terminate(_)
-        | Fault::KillProcess { .. }
-        | Fault::Wipe(_)
-        | Fault::PowerCycle(_)
-        | Fault::Reconfigure { .. }
-        | Fault::RestartAs { .. }
-        | Fault::Action { .. } => {
-            unreachable!("these faults run code under test, so `apply` and `undo` perform them with the world released")
-        }
+        _ => unreachable!("`{}` is no fault of a CPU, a clock or a disk", fault.name()),
     }
-    wakers.into_iter().filter_map(|waker| world.kernel.wake_waker(waker)).collect()
+    Vec::new()
 }
 
 fn switch_cuts(world: &mut World, fault: &Resolved, in_flight: InFlight, on: bool) {

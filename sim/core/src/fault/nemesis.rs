@@ -193,15 +193,14 @@ impl NemesisRun {
     /// The next step.
     pub fn next_step(&mut self) -> Step {
         self.step += 1;
-        let in_flight = InFlight::Drop;
         match &self.nemesis {
             Nemesis::Halves(nodes) => {
                 let (a, b) = nodes.split_at(nodes.len() / 2);
-                Step { fault: partition(a, b, in_flight), lasts: u64::MAX, then: None }
+                Step { fault: partition(a, b), lasts: u64::MAX, then: None }
             }
             Nemesis::Bridge(Bridge { nodes, .. }) => {
                 let (a, b) = nodes[..nodes.len() - 1].split_at(nodes.len() / 2);
-                Step { fault: partition(a, b, in_flight), lasts: u64::MAX, then: None }
+                Step { fault: partition(a, b), lasts: u64::MAX, then: None }
             }
             Nemesis::CrashLoop { nodes, up, down } => Step {
                 fault: Fault::Crash(nodes.clone()),
@@ -221,13 +220,13 @@ impl NemesisRun {
     }
 }
 
-fn partition(a: &[NodeId], b: &[NodeId], in_flight: InFlight) -> Fault<Vec<NodeId>> {
+fn partition(a: &[NodeId], b: &[NodeId]) -> Fault<Vec<NodeId>> {
     let sorted = |side: &[NodeId]| {
         let mut side = side.to_vec();
         side.sort_unstable();
         side
     };
-    Fault::Partition { groups: vec![sorted(a), sorted(b)], in_flight }
+    Fault::Partition { groups: vec![sorted(a), sorted(b)], in_flight: InFlight::Drop }
 }
 
 /// The Fisher–Yates shuffle.

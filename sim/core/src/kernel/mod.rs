@@ -30,13 +30,11 @@ mod tests;
 mod timers;
 mod waker;
 
-pub use policy::Policy;
-pub use policy::Slice;
+pub use policy::{Policy, Slice};
 pub use preemptions::{ListedPreemption, Preempted, PreemptionPlan, Preemptions, Site};
 pub(crate) use queue::TimerId;
-pub use schedule::CpuModel;
 pub(crate) use schedule::LIVELOCK_POLLS;
-pub use schedule::{CALL_NS, CALL_STEPS};
+pub use schedule::{CALL_NS, CALL_STEPS, CpuModel};
 pub(crate) use step::Step;
 pub use step::Stop;
 pub use tasks::BoxFuture;

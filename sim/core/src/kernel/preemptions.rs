@@ -195,7 +195,8 @@ impl Preemptions {
         let is_stall = self.plan.preemptions.is_none() && !site.is_in_go_library && self.stalls(draw, hit);
         let lasts = if self.plan.preemptions.is_some() {
             let due = self.due.get_mut(&(hash, hit))?;
-            due.swap_remove(due.iter().position(|listed| listed.on == node_name)?).lasts.nanos()
+            let index = due.iter().position(|listed| listed.on == node_name)?;
+            due.swap_remove(index).lasts.nanos()
         } else if is_stall {
             self.has_stalled = true;
             self.plan.stall.nanos()
@@ -230,15 +231,17 @@ impl Preemptions {
         let spent = self.spent.entry(node).or_default();
         let until_ns = spent.until_ns.max(now + lasts);
         let total_ns = spent.total_ns + (until_ns - spent.until_ns.max(now));
-        (total_ns <= FREE_NS + now / SHARE_DIVISOR).then(|| {
-            *spent = Spent { total_ns, until_ns };
-            lasts
-        })
+        if total_ns > FREE_NS + now / SHARE_DIVISOR {
+            return None;
+        }
+        *spent = Spent { total_ns, until_ns };
+        Some(lasts)
     }
 
     /// The preemptions of the run in their order, or none if there were too many to list.
     pub fn take_happened(&mut self) -> Vec<ListedPreemption> {
-        Some(std::mem::take(&mut self.happened)).filter(|all| all.len() <= MAX_LISTED).unwrap_or_default()
+        let all = std::mem::take(&mut self.happened);
+        if all.len() <= MAX_LISTED { all } else { Vec::new() }
     }
 
     /// The listed preemptions that have not happened.

@@ -79,6 +79,15 @@ impl Kernel {
         self.wake_waiter(self.wakers.adopt(waker))
     }
 
+    /// As [`Kernel::wake_waker`], for several wakers in order.
+    pub(crate) fn wake_all(&mut self, wakers: Vec<Waker>) -> Vec<Waker> {
+        let mut foreign = Vec::new();
+        for waker in wakers {
+            foreign.extend(self.wake_waker(waker));
+        }
+        foreign
+    }
+
     /// Wakes the task of a waker. The wake of a foreign waker is deferred.
     #[inline]
     pub(crate) fn wake_or_defer(&mut self, waker: Waker) {

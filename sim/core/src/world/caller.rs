@@ -3,6 +3,9 @@
 //! Code is identified by its source file: in the debug information of release builds, many functions have no full name.
 
 use std::fmt::{self, Display, Formatter};
+use std::ops::ControlFlow;
+
+use backtrace::Symbol;
 
 use super::progress::Busy;
 use crate::base::FailureKind;
@@ -52,39 +55,45 @@ pub(crate) fn caller() -> Caller {
     caller_of(|file| REPORTERS.iter().any(|reporter| is_in(file, "core", reporter)))
 }
 
-/// Finds the caller of the code in the files that `is_callee` accepts.
-pub(super) fn caller_of(is_callee: fn(&str) -> bool) -> Caller {
-    let mut caller = Caller::default();
-    let (mut is_below, mut is_done) = (false, false);
+/// Visits the functions on the stack with their source files, innermost first, until `visit` breaks.
+fn walk_stack(mut visit: impl FnMut(&Symbol, String) -> ControlFlow<()>) {
     let _busy = Busy::in_simulator();
+    let mut flow = ControlFlow::Continue(());
     backtrace::trace(|frame| {
+        // A frame has a symbol for each function that was inlined into it.
         backtrace::resolve_frame(frame, |symbol| {
-            let file = symbol.filename().map(|file| file.display().to_string()).unwrap_or_default();
-            if is_callee(&file) {
-                is_below = true;
-            } else if is_below && !is_done {
-                let name = symbol.name().map(|name| name.to_string()).unwrap_or_default();
-                is_done = caller.add(&name, file, symbol.lineno());
+            if flow.is_continue() {
+                flow = visit(symbol, symbol.filename().map(|file| file.display().to_string()).unwrap_or_default());
             }
         });
-        !is_done
+        flow.is_continue()
+    });
+}
+
+/// Finds the caller of the code in the files that `is_callee` accepts.
+pub(super) fn caller_of(is_callee: fn(&str) -> bool) -> Caller {
+    let (mut caller, mut is_below) = (Caller::default(), false);
+    walk_stack(|symbol, file| {
+        if is_callee(&file) {
+            is_below = true;
+        } else if is_below {
+            let name = symbol.name().map(|name| name.to_string()).unwrap_or_default();
+            return caller.add(&name, file, symbol.lineno());
+        }
+        ControlFlow::Continue(())
     });
     caller
 }
 
 /// The innermost source line outside of the simulator that awaits the future being polled.
 pub(super) fn awaiting() -> Option<String> {
-    let (mut site, mut is_polled) = (None, false);
-    let _busy = Busy::in_simulator();
-    backtrace::trace(|frame| {
-        backtrace::resolve_frame(frame, |symbol| {
-            let file = symbol.filename().map(|file| file.display().to_string()).unwrap_or_default();
-            is_polled |= is_in(&file, "core", DRIVER);
-            if site.is_none() && !is_skipped(&file) && !is_library(&file) && !is_simulator(&file) {
-                site = symbol.lineno().map(|line| Site { file, line }.to_string());
-            }
-        });
-        site.is_none() && !is_polled
+    let mut site = None;
+    walk_stack(|symbol, file| {
+        let is_polled = is_in(&file, "core", DRIVER);
+        if !is_skipped(&file) && !is_library(&file) && !is_simulator(&file) {
+            site = symbol.lineno().map(|line| Site { file, line }.to_string());
+        }
+        if site.is_some() || is_polled { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
     site
 }
@@ -100,19 +109,17 @@ const MAX_FRAMES: usize = 24;
 
 impl Backtrace {
     pub(super) fn capture() -> Backtrace {
-        let (mut frames, mut is_done) = (Vec::new(), false);
-        let _busy = Busy::in_simulator();
-        backtrace::trace(|frame| {
-            backtrace::resolve_frame(frame, |symbol| {
-                let file = symbol.filename().map(|file| file.display().to_string()).unwrap_or_default();
-                is_done |= is_in(&file, "core", DRIVER);
-                let is_plumbing = is_simulator(&file) || PLUMBING.iter().any(|part| file.contains(part));
-                if !is_done && !is_skipped(&file) && !is_plumbing {
-                    let function = symbol.name().map(|name| format!("{name:#}")).unwrap_or_default();
-                    frames.push((function, Site { file, line: symbol.lineno().unwrap_or(0) }));
-                }
-            });
-            !is_done
+        let mut frames = Vec::new();
+        walk_stack(|symbol, file| {
+            if is_in(&file, "core", DRIVER) {
+                return ControlFlow::Break(());
+            }
+            let is_plumbing = is_simulator(&file) || PLUMBING.iter().any(|part| file.contains(part));
+            if !is_skipped(&file) && !is_plumbing {
+                let function = symbol.name().map(|name| format!("{name:#}")).unwrap_or_default();
+                frames.push((function, Site { file, line: symbol.lineno().unwrap_or(0) }));
+            }
+            ControlFlow::Continue(())
         });
         Backtrace(frames)
     }
@@ -133,12 +140,13 @@ impl Backtrace {
 impl Display for Backtrace {
     /// Each frame on a new line.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        self.0.iter().take(MAX_FRAMES).try_for_each(|(function, site)| {
+        for (function, site) in self.0.iter().take(MAX_FRAMES) {
             // Generic arguments can fill a screen.
             let is_plain = |(name, _): &(&str, &str)| !name.is_empty() && !name.contains("::");
             let function = function.split_once('<').filter(is_plain).map_or(&**function, |(name, _)| name);
-            write!(f, "\n  at {site} in {function}")
-        })
+            write!(f, "\n  at {site} in {function}")?;
+        }
+        Ok(())
     }
 }
 
@@ -147,13 +155,13 @@ fn is_library(file: &str) -> bool {
 }
 
 impl Caller {
-    /// Visits the next outer frame. Returns whether the caller is found.
-    fn add(&mut self, name: &str, file: String, line: Option<u32>) -> bool {
+    /// Visits the next outer frame. Breaks when the caller is found.
+    fn add(&mut self, name: &str, file: String, line: Option<u32>) -> ControlFlow<()> {
         if is_in(&file, "core", DRIVER) {
-            return true;
+            return ControlFlow::Break(());
         }
         self.reports |= is_report(name, &file);
-        let Some(line) = line.filter(|_| !is_skipped(&file)) else { return false };
+        let Some(line) = line.filter(|_| !is_skipped(&file)) else { return ControlFlow::Continue(()) };
         let is_library = is_library(&file);
         let site = Site { file, line };
         if self.call.is_none() {
@@ -161,7 +169,7 @@ impl Caller {
         } else if !is_library {
             self.from = Some(site);
         }
-        !is_library
+        if is_library { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     }
 
     /// Whether there is no debug information for the caller.

@@ -55,7 +55,11 @@ fn drive() -> Stop {
                 polled = Some((future, done));
             }
             Next::Wake(waker) => waker.wake(),
-            Next::Deliver(message) => interception::deliver(message).into_iter().for_each(Waker::wake),
+            Next::Deliver(message) => {
+                if let Some(waker) = interception::deliver(message) {
+                    waker.wake();
+                }
+            }
             Next::DropDeferred => drop_deferred(),
             Next::Stop(stop) => return stop,
         }

@@ -167,11 +167,13 @@ pub(crate) fn note(group: Option<GroupId>, note: &dyn Any) {
     let kind = note.type_id();
     let found = try_with(|world| {
         let (current, listeners) = (world.kernel.current, &world.listeners.notes);
-        let first = listeners.iter().position(|(of, _)| *of == kind).filter(|_| current.alive)?;
-        Some((world.moment(current.node, group), listeners.clone(), first))
+        let first = listeners.iter().position(|(of, _)| *of == kind)?;
+        current.alive.then(|| (world.moment(current.node, group), listeners.clone(), first))
     });
     let Some((moment, listeners, first)) = found.flatten() else { return };
-    listeners[first..].iter().filter(|(of, _)| *of == kind).for_each(|(_, to)| call(to, "notes", &moment, note));
+    for (_, to) in listeners[first..].iter().filter(|(of, _)| *of == kind) {
+        call(to, "notes", &moment, note);
+    }
 }
 
 /// Reports an event of the running node. Does nothing outside of a simulation.
@@ -185,7 +187,9 @@ pub(crate) fn observe(kind: &'static EventKind, group: Option<GroupId>, event: &
     let Some((observation, subscriptions)) = observed.flatten() else { return };
     if let Some(subscriptions) = subscriptions {
         // The world is released, since listeners may resolve selectors and apply faults.
-        subscriptions.iter().for_each(|to| call(to, "events", &observation.moment, event));
+        for to in subscriptions.iter() {
+            call(to, "events", &observation.moment, event);
+        }
     }
     observation.fire_if_due();
 }
@@ -200,7 +204,9 @@ pub(crate) fn observe_named(name: &str, event: &dyn AnyEvent) {
         Some((observation, world.listeners.named.clone()))
     });
     let Some((observation, listeners)) = observed.flatten() else { return };
-    listeners.iter().filter(|(of, _)| *of == name).for_each(|(_, to)| call(to, "events", &observation.moment, event));
+    for (_, to) in listeners.iter().filter(|(of, _)| *of == name) {
+        call(to, "events", &observation.moment, event);
+    }
     observation.fire_if_due();
 }
 
@@ -210,7 +216,8 @@ pub(super) fn announce<E: Event>(node: NodeId, event: &E) {
     let found = with(|world| {
         let moment = world.moment(node, None);
         world.record_event(E::kind(), &moment, hash, shown);
-        Some((world.listeners.of(E::kind())?, moment, world.node(node).groups.clone()))
+        let subscriptions = world.listeners.of(E::kind())?;
+        Some((subscriptions, moment, world.node(node).groups.clone()))
     });
     let Some((subscriptions, moment, groups)) = found else { return };
     for to in subscriptions.iter() {

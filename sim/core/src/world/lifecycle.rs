@@ -33,7 +33,9 @@ impl World {
         self.kernel.hash(Tag::Kill, u64::from(id.0), u64::from(incarnation));
         let owner = self.kernel.stop_cpu(id);
         self.kernel.deferred_drops.extend(node.locals.drain(..).map(|(_, value)| DeferredDrop::Local(owner, value)));
-        node.sockets.close().into_iter().for_each(|waker| self.kernel.discard(Some(waker)));
+        for waker in node.sockets.close() {
+            self.kernel.discard(Some(waker));
+        }
         self.close_connections(id);
     }
 
@@ -94,15 +96,20 @@ pub fn crash(nodes: &[NodeId], crash: Crash) {
 
 /// As [`crash`]. A power loss leaves `state`, or else a drawn outcome.
 pub fn crash_into(nodes: &[NodeId], crash: Crash, state: Option<&CrashState>) {
-    let (is_polled, events): (bool, Vec<_>) = with(|world| {
-        let current = world.kernel.current.node;
-        let is_polled = nodes.contains(&current) && world.kernel.is_up(current);
-        (is_polled, nodes.iter().filter_map(|&node| Some((node, world.crash(node, crash, state)?))).collect())
-    });
+    let is_polled =
+        with(|world| nodes.contains(&world.kernel.current.node) && world.kernel.is_up(world.kernel.current.node));
+    let mut events = Vec::new();
+    for &node in nodes {
+        if let Some(event) = with(|world| world.crash(node, crash, state)) {
+            events.push((node, event));
+        }
+    }
     if !is_polled {
         drop_deferred();
     }
-    events.iter().for_each(|(node, event)| announce(*node, event));
+    for (node, event) in events {
+        announce(node, &event);
+    }
 }
 
 /// Boots a node, if it is down and has code.
@@ -153,11 +160,14 @@ pub fn end() {
 /// Gives the links and the disks the settings of a phase of a scenario.
 pub fn begin_phase(phase: Phase) {
     super::profile::set_phase(phase);
-    let foreign: Vec<Waker> = with(|world| {
+    let foreign = with(|world| {
         let (now, config) = (world.kernel.now, world.disks.config.during(phase));
         world.net.begin_phase(now, phase);
-        let wakers: Vec<Waker> = world.disks.by_node.iter_mut().flat_map(|disk| disk.rebase(now, config)).collect();
-        wakers.into_iter().filter_map(|waker| world.kernel.wake_waker(waker)).collect()
+        let mut wakers = Vec::new();
+        for disk in &mut world.disks.by_node {
+            wakers.extend(disk.rebase(now, config));
+        }
+        world.kernel.wake_all(wakers)
     });
     foreign.into_iter().for_each(Waker::wake);
 }

@@ -1,11 +1,11 @@
 //! Mutations: planted bugs in the simulated environment.
 
-use crate::base::collections::Map;
 use std::collections::VecDeque;
 
 use super::World;
 use super::requests::Requests;
 use crate::base::NodeId;
+use crate::base::collections::Map;
 use crate::base::seed::{Draw, Key, Purpose, Seed};
 use crate::devices::net::Message;
 use crate::trace::record::Kind;
@@ -116,6 +116,11 @@ impl Mutation {
         Mutation::ALL.iter().copied().find(|mutation| mutation.name() == name)
     }
 
+    /// Its bit in a set of mutations.
+    const fn bit(self) -> u16 {
+        1 << self as u16
+    }
+
     /// The mutation fires at one in this many opportunities. Some would stop all progress if they always fired.
     fn rarity(self) -> u64 {
         match self {
@@ -132,11 +137,11 @@ pub(super) const REPEATED: usize = 16;
 pub(super) const REPEAT_WITHIN_NS: u64 = 200_000_000;
 
 /// The mutations of one run.
-#[derive(Default)]
 pub struct Mutations {
     /// One bit for each mutation that is on.
     on: u16,
-    key: Option<Key>,
+    key: Key,
+    /// The number of times that a mutation could have fired, which keys the next draw.
     opportunities: u64,
     /// The number of times that a mutation fired.
     pub fired: u64,
@@ -147,14 +152,19 @@ pub struct Mutations {
 
 impl Mutations {
     pub(super) fn new(seed: Seed, planted: &[String]) -> Mutations {
-        let on =
-            planted.iter().filter_map(|name| Mutation::named(name)).fold(0, |on, mutation| on | 1 << mutation as u16);
-        Mutations { on, key: (on != 0).then(|| seed.key(Purpose::Buggify, "world")), ..Mutations::default() }
+        Mutations {
+            on: planted.iter().filter_map(|name| Mutation::named(name)).fold(0, |on, mutation| on | mutation.bit()),
+            key: seed.key(Purpose::Buggify, "world"),
+            opportunities: 0,
+            fired: 0,
+            received: Map::new(),
+            requests: Requests::default(),
+        }
     }
 
     #[inline]
     pub(crate) fn is_on(&self, mutation: Mutation) -> bool {
-        self.on & 1 << mutation as u16 != 0
+        self.on & mutation.bit() != 0
     }
 
     /// Whether a mutation of the network is on.
@@ -186,14 +196,17 @@ impl World {
     /// As [`World::mutates`], with a draw for the details.
     #[cold]
     pub(crate) fn draw_mutation(&mut self, mutation: Mutation) -> Option<Draw> {
-        let key = self.mutations.key.filter(|_| self.mutations.is_on(mutation))?;
+        if !self.mutations.is_on(mutation) {
+            return None;
+        }
         self.mutations.opportunities += 1;
-        let draw = key.draw(0, self.mutations.opportunities);
-        (draw.below(mutation.rarity()) == 0).then(|| {
-            self.mutations.fired += 1;
-            self.record(self.kernel.current.node, Kind::Fault, |_| mutation.name().to_owned());
-            draw.again()
-        })
+        let draw = self.mutations.key.draw(0, self.mutations.opportunities);
+        if draw.below(mutation.rarity()) != 0 {
+            return None;
+        }
+        self.mutations.fired += 1;
+        self.record(self.kernel.current.node, Kind::Fault, |_| mutation.name().to_owned());
+        Some(draw.again())
     }
 
     /// Performs [`Mutation::OldMessages`] for a node that boots.

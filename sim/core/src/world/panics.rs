@@ -131,7 +131,13 @@ impl Panic {
 /// `None`.
 #[inline(always)]
 pub fn guarded<R>(whose: impl FnOnce() -> String, code: impl FnOnce() -> R) -> Option<R> {
-    catch(code).map_err(|panic| in_guarded(&whose(), panic)).ok()
+    match catch(code) {
+        Ok(result) => Some(result),
+        Err(panic) => {
+            in_guarded(&whose(), panic);
+            None
+        }
+    }
 }
 
 #[cold]
@@ -219,17 +225,11 @@ fn normalise(text: &str) -> String {
     while let Some(c) = chars.next() {
         match c {
             '"' | '`' => {
-                for inner in chars.by_ref() {
-                    if inner == c {
-                        break;
-                    }
-                }
+                while chars.next().is_some_and(|inner| inner != c) {}
                 out.push('_');
             }
             '0'..='9' => {
-                while chars.peek().is_some_and(|c| c.is_ascii_alphanumeric()) {
-                    chars.next();
-                }
+                while chars.next_if(char::is_ascii_alphanumeric).is_some() {}
                 out.push('#');
             }
             _ if c.is_control() => out.push(' '),

@@ -43,7 +43,9 @@ impl World {
         if (request.is_some() || message.to.port == REPLY_PORT) && self.mutates(Mutation::RepliesLost) {
             return self.lose(&message, Loss::Random);
         }
-        if let Some(request) = request.filter(|_| self.mutates(Mutation::CallsRetried)) {
+        if let Some(request) = request
+            && self.mutates(Mutation::CallsRetried)
+        {
             self.lose(&message, Loss::Random);
             self.mutations.requests.datagrams.insert((request.from, request.to), request.clone());
             return self.transmit(request, 0);

@@ -25,8 +25,8 @@ impl<T> Clone for Folds<T> {
 
 impl<T: Default> Folds<T> {
     pub fn new(scope: Scope) -> Folds<T> {
-        let first = (scope == Scope::System).then(T::default);
-        Folds { scope, states: Rc::new(RefCell::new(first.into_iter().map(Some).collect())) }
+        let states = if scope == Scope::System { vec![Some(T::default())] } else { Vec::new() };
+        Folds { scope, states: Rc::new(RefCell::new(states)) }
     }
 
     /// Calls `step` on the state that the event belongs to.

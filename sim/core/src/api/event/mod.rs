@@ -7,8 +7,7 @@
 
 mod fold;
 
-pub use fold::Folds;
-pub use fold::On;
+pub use fold::{Folds, On};
 
 use crate::base::GroupId;
 use crate::observation::event::Fields;

@@ -1,6 +1,6 @@
 //! The table of a node's pending calls, which matches replies to callers.
 
-use std::task::Waker;
+use std::task::{Poll, Waker};
 
 use super::wire::{self, CallId, Frame};
 use crate::base::NodeId;
@@ -55,14 +55,10 @@ impl Port for Calls {
         let (frame, _) = wire::split(&payload)?;
         let (Frame::Reply(id) | Frame::Malformed(id)) = frame else { return None };
         let reply = self.reply(id)?;
-        match reply {
-            Reply::Awaited(waker) => {
-                let waker = waker.take();
-                *reply = Reply::Here(payload);
-                waker
-            }
-            Reply::Here(_) => None,
-        }
+        let Reply::Awaited(waker) = reply else { return None };
+        let waker = waker.take();
+        *reply = Reply::Here(payload);
+        waker
     }
 
     fn close(&mut self) -> Vec<Waker> {
@@ -94,19 +90,19 @@ impl Call {
         std::future::poll_fn(|cx| {
             world::with(|world| {
                 let calls = world.node(self.node).sockets.replies::<Calls>();
-                let Some(reply) = calls.reply(self.id) else { return std::task::Poll::Pending };
+                let Some(reply) = calls.reply(self.id) else { return Poll::Pending };
                 match reply {
                     Reply::Here(payload) => {
                         let payload = std::mem::take(payload);
                         *reply = Reply::Awaited(None);
-                        std::task::Poll::Ready(payload)
+                        Poll::Ready(payload)
                     }
                     Reply::Awaited(waker) => {
                         if !waker.as_ref().is_some_and(|waker| waker.will_wake(cx.waker())) {
                             let old = waker.replace(cx.waker().clone());
                             world.kernel.discard(old);
                         }
-                        std::task::Poll::Pending
+                        Poll::Pending
                     }
                 }
             })

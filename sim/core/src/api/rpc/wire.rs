@@ -42,7 +42,9 @@ impl Frame {
         };
         out.extend_from_slice(&kind.to_le_bytes());
         if let Some(CallId { incarnation, slot, generation }) = call {
-            [incarnation, slot, generation].iter().for_each(|part| out.extend_from_slice(&part.to_le_bytes()));
+            for part in [incarnation, slot, generation] {
+                out.extend_from_slice(&part.to_le_bytes());
+            }
         }
     }
 }

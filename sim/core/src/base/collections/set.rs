@@ -72,14 +72,18 @@ impl<T> Set<T> {
     where
         T: Borrow<Q>,
     {
-        self.search(element).map(|at| self.0.remove(at)).is_ok()
+        let Ok(at) = self.search(element) else { return false };
+        self.0.remove(at);
+        true
     }
 }
 
 #[expect(missing_docs, reason = "as in `BTreeSet`")]
 impl<T: Ord> Set<T> {
     pub fn insert(&mut self, element: T) -> bool {
-        self.search(&element).map_err(|at| self.0.insert(at, element)).is_err()
+        let Err(at) = self.search(&element) else { return false };
+        self.0.insert(at, element);
+        true
     }
 
     pub fn range(&self, range: impl RangeBounds<T>) -> Iter<'_, T> {

@@ -52,12 +52,13 @@ impl MessageType {
     pub(crate) fn named(name: &str) -> MessageType {
         let name = if name.is_empty() { UNNAMED } else { name };
         TYPES.with_borrow_mut(|Types { names, by_name, .. }| {
-            by_name.get(name).copied().unwrap_or_else(|| {
-                let (new, name) = (MessageType(names.len() as u32), Rc::<str>::from(name));
-                names.push(name.clone());
-                by_name.insert(name, new);
-                new
-            })
+            if let Some(&known) = by_name.get(name) {
+                return known;
+            }
+            let (new, name) = (MessageType(names.len() as u32), Rc::<str>::from(name));
+            names.push(name.clone());
+            by_name.insert(name, new);
+            new
         })
     }
 

@@ -163,50 +163,33 @@ impl fmt::Display for Capacity {
     }
 }
 
-impl Serialize for Capacity {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
-    }
-}
-
 impl Serialize for Iops {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if *self == Iops::UNLIMITED { serializer.serialize_str("unlimited") } else { serializer.serialize_u64(self.0) }
     }
 }
 
-impl Serialize for Size {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
-    }
+/// Implements serde's traits for types that a scenario writes as text with a unit.
+macro_rules! as_text {
+    ($($type:ident: $visitor:expr;)+) => {$(
+        impl Serialize for $type {
+            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.collect_str(self)
+            }
+        }
+
+        impl<'de> Deserialize<'de> for $type {
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                deserializer.deserialize_any($visitor).map($type)
+            }
+        }
+    )+};
 }
 
-impl Serialize for Rate {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
-    }
-}
-
-impl<'de> Deserialize<'de> for Size {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer
-            .deserialize_any(Data { what: "not an amount of data", help: EXPECTED_SIZE, read: parse_size })
-            .map(Size)
-    }
-}
-
-impl<'de> Deserialize<'de> for Rate {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Data { what: "not a bandwidth", help: EXPECTED_RATE, read: parse_rate }).map(Rate)
-    }
-}
-
-impl<'de> Deserialize<'de> for Capacity {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer
-            .deserialize_any(Data { what: "not a capacity", help: EXPECTED_CAPACITY, read: parse_capacity })
-            .map(Capacity)
-    }
+as_text! {
+    Size: Data { what: "not an amount of data", help: EXPECTED_SIZE, read: parse_size };
+    Rate: Data { what: "not a bandwidth", help: EXPECTED_RATE, read: parse_rate };
+    Capacity: Data { what: "not a capacity", help: EXPECTED_CAPACITY, read: parse_capacity };
 }
 
 impl<'de> Deserialize<'de> for Iops {

@@ -61,9 +61,7 @@ impl Time {
     pub fn duration(self) -> Duration {
         Duration::from_nanos(self.0)
     }
-}
 
-impl Time {
     /// Returns the duration rounded to three digits, for people to read.
     ///
     /// ```
@@ -89,7 +87,7 @@ impl fmt::Display for Time {
     /// shown in seconds: `1.891249949s`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if f.alternate() && !self.0.is_multiple_of(1_000) {
-            return write!(f, "{}.{:09}s", self.0 / 1_000_000_000, self.0 % 1_000_000_000);
+            return write!(f, "{}", Stamp(self.0));
         }
         for (unit, size) in [("s", 1_000_000_000), ("ms", 1_000_000), ("us", 1_000)] {
             if self.0 != 0 && self.0.is_multiple_of(size) {

@@ -236,13 +236,10 @@ impl Link {
         link
     }
 
-    pub(crate) fn patch(&mut self, now: u64, fault: u32, patch: LinkPatch) {
-        self.patches.push((fault, patch));
-        self.change(now);
-    }
-
-    pub(crate) fn unpatch(&mut self, now: u64, fault: u32) {
+    /// Applies the patch of a fault, or removes it with `None`.
+    pub(crate) fn patch(&mut self, now: u64, fault: u32, patch: Option<LinkPatch>) {
         self.patches.retain(|(owner, _)| *owner != fault);
+        self.patches.extend(patch.map(|patch| (fault, patch)));
         self.change(now);
     }
 
@@ -358,7 +355,7 @@ mod tests {
         assert_eq!(link.enqueue(0, 1_000), None);
         assert_eq!(link.enqueue(1_000_000, 1_000), Some((2_000_000, 1_000_000)));
         assert_eq!(link.enqueue(9_000_000, 500), Some((500_000, 0)));
-        link.patch(9_000_000, 1, LinkPatch { bandwidth: Some(Rate::UNLIMITED), ..LinkPatch::default() });
+        link.patch(9_000_000, 1, Some(LinkPatch { bandwidth: Some(Rate::UNLIMITED), ..LinkPatch::default() }));
         assert_eq!(link.enqueue(9_000_000, 1 << 20), Some((0, 0)));
     }
 
@@ -368,13 +365,13 @@ mod tests {
         let config = LinkConfig { bandwidth, queue: Size::from_bytes(10_000), ..LinkConfig::default() };
         let mut link = Link::new(Seed(1).key(Purpose::Link, "a->b"), config);
         let slow = LinkPatch { bandwidth: Some(Rate::from_bytes_per_second(1_000)), ..LinkPatch::default() };
-        link.patch(0, 1, slow);
+        link.patch(0, 1, Some(slow));
         // Nine seconds of data; one second has passed when the fault is undone.
         assert_eq!(link.enqueue(0, 9_000), Some((9_000_000_000, 0)));
-        link.unpatch(1_000_000_000, 1);
+        link.patch(1_000_000_000, 1, None);
         assert_eq!(link.enqueue(1_000_000_000, 1_000), Some((9_000_000, 8_000_000)));
         // The other way round: the queued bytes take longer.
-        link.patch(1_000_000_000, 2, slow);
+        link.patch(1_000_000_000, 2, Some(slow));
         assert_eq!(link.enqueue(1_000_000_000, 500), Some((9_500_000_000, 9_000_000_000)));
         assert_eq!(link.enqueue(1_000_000_000, 501), None);
     }
@@ -382,12 +379,12 @@ mod tests {
     #[test]
     fn patches_stack_and_come_off_in_any_order() {
         let mut link = Link::new(Seed(1).key(Purpose::Link, "a->b"), LinkConfig::default());
-        link.patch(0, 1, LinkPatch { loss: Some(0.5), ..LinkPatch::default() });
-        link.patch(0, 2, LinkPatch { loss: Some(0.9), duplicate: Some(0.1), ..LinkPatch::default() });
+        link.patch(0, 1, Some(LinkPatch { loss: Some(0.5), ..LinkPatch::default() }));
+        link.patch(0, 2, Some(LinkPatch { loss: Some(0.9), duplicate: Some(0.1), ..LinkPatch::default() }));
         assert_eq!((link.effective.loss, link.effective.duplicate), (0.9, 0.1));
-        link.unpatch(0, 1);
+        link.patch(0, 1, None);
         assert_eq!((link.effective.loss, link.effective.duplicate), (0.9, 0.1));
-        link.unpatch(0, 2);
+        link.patch(0, 2, None);
         assert_eq!(link.effective, LinkConfig::default());
     }
 }

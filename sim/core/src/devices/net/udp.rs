@@ -183,7 +183,9 @@ impl Udp {
     }
 
     pub(crate) fn pop(&mut self) {
-        self.used -= self.queue.pop_front().map_or(0, |datagram| datagram.payload.len() + OVERHEAD);
+        if let Some(datagram) = self.queue.pop_front() {
+            self.used -= datagram.payload.len() + OVERHEAD;
+        }
     }
 
     /// Takes effect even if it fails, as on Linux.

@@ -38,7 +38,8 @@ impl Stack {
         let mut options = self.socket(id).options;
         if address.port() == 0 {
             // A port that is drawn is never one that another socket has.
-            options.set(Setting::ReuseAddress, 0).and(options.set(Setting::ReusePort, 0))?;
+            options.set(Setting::ReuseAddress, 0)?;
+            options.set(Setting::ReusePort, 0)?;
         }
         let is_free = |port| self.is_free(id, SocketAddr::new(address.ip(), port), &options);
         let port = ip::port_to_bind(address.port(), cx.key.draw(0, self.serial), is_free)?;
@@ -222,6 +223,8 @@ impl Stack {
 
     /// Closes the sockets of a process that has ended.
     pub(crate) fn close_all(&mut self, cx: &mut Context<'_>) {
-        self.owned(|owner| matches!(owner, Owner::Handle(_))).into_iter().for_each(|id| self.close(id, cx));
+        for id in self.owned(|owner| matches!(owner, Owner::Handle(_))) {
+            self.close(id, cx);
+        }
     }
 }

@@ -140,7 +140,9 @@ impl Socket {
     fn receive_while_opening(&mut self, header: &Header, len: usize, cx: &mut Context<'_>) -> bool {
         let is_active = self.state == State::SynSent;
         if header.has(RST) {
-            if if is_active { header.ack == self.outgoing.highest } else { header.seq == self.incoming.next } {
+            let is_valid =
+                if is_active { header.ack == self.outgoing.highest } else { header.seq == self.incoming.next };
+            if is_valid {
                 self.fail(if is_active { libc::ECONNREFUSED } else { libc::ECONNRESET }, cx);
             }
         } else if !header.has(ACK) {

@@ -114,10 +114,11 @@ impl Socket {
         let is_closed = self.state == State::Closed;
         let due = if is_closed { NEVER } else { retry_at.min(acknowledge_at).min(idle_at) };
         let is_needless = due == NEVER && alarm_at != NEVER && (is_closed || alarm_at > now + SECOND);
-        (due < alarm_at || is_needless).then(|| {
-            self.timers.alarm_at = due;
-            due
-        })
+        if due >= alarm_at && !is_needless {
+            return None;
+        }
+        self.timers.alarm_at = due;
+        Some(due)
     }
 
     pub(super) fn alarm(&mut self, cx: &mut Context<'_>) {
