@@ -8,7 +8,7 @@ use seedbed_core::driver::Sim;
 use seedbed_core::driver::simulation::SimulationBuilder;
 use seedbed_core::world::panics;
 
-use super::{Ran, Test, describe};
+use super::{Ran, Test, describe, first_failure};
 
 /// How long an `async fn` may take in virtual time, unless its test has a `timeout`.
 pub const TIMEOUT: Duration = Duration::from_secs(3600);
@@ -74,7 +74,7 @@ impl Test {
         if let Err(error) = world().build() {
             return is_broken(&format!("the `world` of the test is invalid: {error}"));
         }
-        let Some(failed) = self.first_failure(usize::MAX, &|seed| run(world().seed(seed), program)) else { return };
+        let Some(failed) = first_failure(self.seeds(), &|seed| run(world().seed(seed), program)) else { return };
         let why = format!("FAIL with seed {}: {}", failed.seed, failed.why);
         let repeat = format!("repeat:  {}", self.command(&failed, is_ignored));
         match (should_panic, failed.is_repeatable) {
@@ -101,9 +101,9 @@ fn run(world: SimulationBuilder, program: Program<'_>) -> Ran {
     match simulated {
         Ok(run) => {
             let reasons: Vec<String> = run.failures.iter().map(describe).chain(run.value.err()).collect();
-            let verdict = if reasons.is_empty() { Ok(()) } else { Err(reasons.join("\n")) };
-            Ran::new(format!("{:032x}", run.digest), verdict)
+            let failure = (!reasons.is_empty()).then(|| reasons.join("\n"));
+            Ran { digest: format!("{:032x}", run.digest), failure, is_vacuous: false }
         }
-        Err(error) => Ran::new(String::new(), Err(error.to_string())),
+        Err(error) => Ran::error(error),
     }
 }

@@ -19,7 +19,9 @@ pub(crate) mod scenario;
 mod settings;
 
 use std::num::NonZeroU64;
+use std::ops::RangeInclusive;
 
+use seedbed_core::base::{Failure, Stamp};
 use settings::Settings;
 
 use crate::run::vacuous::is_mostly_vacuous;
@@ -34,16 +36,18 @@ pub struct Test {
 
 /// The result of one run.
 struct Ran {
+    /// Empty if the run could not be made.
     digest: String,
     /// Why the run failed, if it did.
-    verdict: Result<(), String>,
+    failure: Option<String>,
     /// Whether it has not passed only because it has tested nothing.
     is_vacuous: bool,
 }
 
 impl Ran {
-    fn new(digest: String, verdict: Result<(), String>) -> Ran {
-        Ran { digest, verdict, is_vacuous: false }
+    /// A run that could not be made.
+    fn error(error: impl ToString) -> Ran {
+        Ran { digest: String::new(), failure: Some(error.to_string()), is_vacuous: false }
     }
 }
 
@@ -69,33 +73,9 @@ impl Test {
         Test::new(module.split("::").skip(1).chain([function]).collect::<Vec<_>>().join("::"), seeds)
     }
 
-    /// Makes the runs of the first `most` seeds, until one fails. Vacuous runs are a failure only if most runs are.
-    fn first_failure(&self, most: usize, run: &dyn Fn(u64) -> Ran) -> Option<Failed> {
-        let settings = Settings::of_process();
-        let (mut runs, mut vacuous, mut first_vacuous) = (0, 0, None);
-        for seed in settings.seeds(self.seeds).take(most) {
-            let first = run(seed);
-            let differs =
-                |second: &Ran| second.digest != first.digest || second.verdict.is_ok() != first.verdict.is_ok();
-            if let Some(second) = settings.verify.then(|| run(seed)).filter(differs) {
-                return Some(Failed { seed, why: difference(&first, &second), is_repeatable: false });
-            }
-            runs += 1;
-            let Err(why) = first.verdict else { continue };
-            let failed = Failed { seed, why, is_repeatable: true };
-            if !first.is_vacuous {
-                return Some(failed);
-            }
-            vacuous += 1;
-            first_vacuous.get_or_insert(failed);
-        }
-        let Failed { seed, why, is_repeatable } = first_vacuous?;
-        let why = format!("{why}\n{vacuous} of {runs} runs tested nothing");
-        if !is_mostly_vacuous(vacuous, runs) {
-            eprintln!("note: seed {seed} does not count: {why}");
-            return None;
-        }
-        Some(Failed { seed, why, is_repeatable })
+    /// The seeds that the test and the environment ask for.
+    fn seeds(&self) -> RangeInclusive<u64> {
+        Settings::of_process().seeds(self.seeds)
     }
 
     /// The command that repeats a failure, from any directory of the workspace.
@@ -114,18 +94,45 @@ impl Test {
     }
 }
 
+/// Makes the run of each seed, until one fails. Vacuous runs are a failure only if most runs are.
+fn first_failure(seeds: RangeInclusive<u64>, run: &dyn Fn(u64) -> Ran) -> Option<Failed> {
+    let (mut runs, mut vacuous, mut first_vacuous) = (0, 0, None);
+    for seed in seeds {
+        let first = run(seed);
+        if Settings::of_process().verify {
+            let second = run(seed);
+            if second.digest != first.digest || second.failure.is_some() != first.failure.is_some() {
+                return Some(Failed { seed, why: difference(&first, &second), is_repeatable: false });
+            }
+        }
+        runs += 1;
+        let Some(why) = first.failure else { continue };
+        if !first.is_vacuous {
+            return Some(Failed { seed, why, is_repeatable: true });
+        }
+        vacuous += 1;
+        first_vacuous.get_or_insert((seed, why));
+    }
+    let (seed, why) = first_vacuous?;
+    let why = format!("{why}\n{vacuous} of {runs} runs tested nothing");
+    if !is_mostly_vacuous(vacuous, runs) {
+        eprintln!("note: seed {seed} does not count: {why}");
+        return None;
+    }
+    Some(Failed { seed, why, is_repeatable: true })
+}
+
 fn difference(first: &Ran, second: &Ran) -> String {
-    let line = |ran: &Ran| format!("digest {}: {}", ran.digest, ran.verdict.as_ref().err().map_or("passed", |why| why));
+    let line = |ran: &Ran| format!("digest {}: {}", ran.digest, ran.failure.as_deref().unwrap_or("passed"));
     let help =
         "look for state that outlives a run, such as a `static`, and for calls that `seedbed::boundary` passes through";
     format!("not deterministic: two runs differ\n  {}\n  {}\nhelp: {help}", line(first), line(second))
 }
 
 /// A failure of a run, as `dst replay` shows it.
-fn describe(failure: &seedbed_core::base::Failure) -> String {
-    let (seconds, nanos) = (failure.at_ns / 1_000_000_000, failure.at_ns % 1_000_000_000);
+fn describe(failure: &Failure) -> String {
     let explanation = failure.explanation.trim_end().replace('\n', "\n  ");
-    format!("{} at {seconds}.{nanos:09}s\n  {explanation}", failure.signature)
+    format!("{} at {}\n  {explanation}", failure.signature, Stamp(failure.at_ns))
 }
 
 /// Quotes a word for the shell, if necessary.

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use super::{Ran, Test, describe, quoted};
+use super::{Ran, Test, describe, first_failure, quoted};
 use crate::run::{RunOptions, run, validate};
 use crate::scenario::Scenario;
 use crate::system::DynSystem;
@@ -45,8 +45,9 @@ impl Test {
 
         // A frozen file is one run, whatever the seed.
         let is_frozen = scenario.plan(0).is_ok_and(|plan| plan.frozen.is_some());
-        let most = if is_frozen { 1 } else { usize::MAX };
-        let Some(failed) = self.first_failure(most, &|seed| one_run(system, &scenario, seed)) else { return Ok(()) };
+        let first = *self.seeds().start();
+        let seeds = if is_frozen { first..=first } else { self.seeds() };
+        let Some(failed) = first_failure(seeds, &|seed| one_run(system, &scenario, seed)) else { return Ok(()) };
         let (with, seed) = if is_frozen { Default::default() } else { (" with seed", format!(" {}", failed.seed)) };
         let mut text = format!("FAIL {file}{with}{seed}: {}\n\nrepeat:  {}", failed.why, self.command(&failed, false));
         if failed.is_repeatable {
@@ -61,10 +62,9 @@ impl Test {
 fn one_run(system: &dyn DynSystem, scenario: &Scenario, seed: u64) -> Ran {
     let report = match run(system, scenario, seed, RunOptions::default()) {
         Ok(report) => report,
-        Err(error) => return Ran::new(String::new(), Err(error.to_string())),
+        Err(error) => return Ran::error(error),
     };
-    let verdict = report.failure.as_ref().map_or(Ok(()), |failure| Err(describe(failure)));
-    Ran { is_vacuous: report.is_only_vacuous(), ..Ran::new(report.digest, verdict) }
+    Ran { failure: report.failure.as_ref().map(describe), is_vacuous: report.is_only_vacuous(), digest: report.digest }
 }
 
 /// The scenario files below a directory, relative to it and sorted.
