@@ -60,11 +60,12 @@ impl Work {
     /// Starts the workload, unless its client is down.
     fn start(&self) -> Result<(), crate::system::ReadError> {
         let Work { table, node, index, count, running, .. } = self;
-        let args = table.args.as_ref().map(|args| args.get_ref().clone()).unwrap_or_default();
         let slot = ClientSlot { index: *index, count: *count, stop: running.stop.clone() };
         self.incarnation.set(world::with(|world| world.kernel.incarnation(*node)));
-        let future = self.instance.workload(table.name.get_ref(), slot, args)?;
-        if let Some(future) = future.filter(|_| world::with(|world| world.kernel.is_up(*node))) {
+        let future = self.instance.workload(table.name.get_ref(), slot, table.given_args())?;
+        if let Some(future) = future
+            && world::with(|world| world.kernel.is_up(*node))
+        {
             running.left.set(running.left.get() + 1);
             running.clients.borrow_mut().push(*node);
             let done = Done { running: running.clone(), node: *node, is_over: false };
@@ -120,22 +121,16 @@ impl Clients {
         let Prepared { run: Run { scenario, plan, .. }, instance, nodes, .. } = prepared;
         let running = Running::default();
         for table in plan.workloads.iter().filter(|workload| workload.phase == when) {
-            let on: Vec<NodeId> = match &table.on {
-                None => self.nodes.to_vec(),
-                Some(on) => {
-                    let is_on = |node: &&NodeId| on.get_ref().names(&nodes[node.index()]);
-                    self.nodes.iter().filter(is_on).copied().collect()
-                }
-            };
+            let on: Vec<NodeId> =
+                self.nodes.iter().copied().filter(|node| table.runs_on(&nodes[node.index()])).collect();
             for (index, &node) in on.iter().enumerate() {
-                let (instance, running) = (instance.clone(), running.clone());
                 let work = Work {
-                    instance,
+                    instance: instance.clone(),
                     table: table.clone(),
                     node,
                     index,
                     count: on.len(),
-                    running,
+                    running: running.clone(),
                     incarnation: Cell::new(0),
                 };
                 work.start().map_err(|error| scenario.workload_error(table, &error))?;

@@ -10,9 +10,9 @@ use super::roster::Roster;
 use super::target::{Target, Targets, ZONES};
 use crate::system::{Description, Instance, NodeSpec, OPERATOR};
 
-/// Whether whole zones are drawn.
-fn is_zones(of: &Target) -> bool {
-    *of == Target::Name(ZONES.to_owned())
+/// The nodes that are in all sets; `None` if one of these is unknown.
+fn intersection(sets: impl Iterator<Item = Option<Set<usize>>>) -> Option<Set<usize>> {
+    sets.reduce(|all, set| Some(all?.intersection(&set?).copied().collect()))?
 }
 
 /// The nodes of a cluster, by their numbers.
@@ -51,15 +51,11 @@ impl Nodes {
     /// All nodes that a target can match with any draw; `None` if that depends on the state of the run.
     fn pool(&self, target: &Target) -> Option<Set<usize>> {
         match target {
-            Target::Random { of, .. } if is_zones(of) => {
+            Target::Random { of, .. } if of.is_zones() => {
                 Some(self.roster.zones().into_iter().flat_map(|zone| self.roster.in_zone(zone)).collect())
             }
             Target::Random { of, .. } => self.pool(of),
-            Target::And(terms) => terms
-                .iter()
-                .map(|term| self.pool(term))
-                .reduce(|all, term| Some(all?.intersection(&term?).copied().collect()))
-                .flatten(),
+            Target::And(terms) => intersection(terms.iter().map(|term| self.pool(term))),
             plain => self.nodes_of(plain),
         }
     }
@@ -69,7 +65,7 @@ impl Nodes {
         let clients = |nodes: &mut dyn Iterator<Item = usize>| nodes.filter(|&node| self.is_client(node)).count();
         let all = self.pool(target).map_or(0, |pool| clients(&mut pool.into_iter()));
         match target {
-            Target::Random { count, of } if is_zones(of) => {
+            Target::Random { count, of } if of.is_zones() => {
                 let in_zone = |zone| clients(&mut self.roster.in_zone(zone).into_iter());
                 let mut zones: Vec<usize> = self.roster.zones().into_iter().map(in_zone).collect();
                 zones.sort_unstable_by(|a, b| b.cmp(a));
@@ -110,21 +106,18 @@ impl Nodes {
                 let not = self.nodes_of(of)?;
                 Some((0..self.len()).filter(|node| !not.contains(node)).collect())
             }
-            Target::And(terms) => {
-                let mut terms = terms.iter().map(|term| self.nodes_of(term));
-                let first = terms.next()??;
-                terms.try_fold(first, |all, term| Some(all.intersection(&term?).copied().collect()))
-            }
+            Target::And(terms) => intersection(terms.iter().map(|term| self.nodes_of(term))),
             Target::Rest | Target::This | Target::Random { .. } => None,
         }
     }
 
     /// The nodes that several targets always match together.
     pub(super) fn fixed(&self, targets: &Targets) -> Option<Set<usize>> {
-        targets.0.iter().try_fold(Set::new(), |mut all, target| {
+        let mut all = Set::new();
+        for target in &targets.0 {
             all.extend(self.nodes_of(target)?);
-            Some(all)
-        })
+        }
+        Some(all)
     }
 
     /// The maximum number of nodes that several targets match; `None` if that depends on the state of the run.

@@ -59,7 +59,9 @@ pub(super) fn unknown_names(
     for rule in &plan.faults {
         let within = rule.what.span();
         for what in rule.what.get_ref().all() {
-            what.targets().into_iter().for_each(|targets| names.targets(targets, Choice::WhenFired, &within));
+            for targets in what.targets() {
+                names.targets(targets, Choice::WhenFired, &within);
+            }
             names.what(what, &within);
         }
         if let Some(when) = &rule.when {
@@ -68,13 +70,15 @@ pub(super) fn unknown_names(
     }
     names.images(plan);
     names.max_down(&plan.run.max_down);
-    plan.run.preemptions.iter().flatten().for_each(|listed| names.preempted_node(&listed.on));
-    plan.expect.unreachable.iter().for_each(|pattern| names.probes(pattern));
-    plan.expect
-        .known_signatures()
-        .iter()
-        .chain(&plan.expect.fails)
-        .for_each(|signature| names.accepted_failure(signature));
+    for listed in plan.run.preemptions.iter().flatten() {
+        names.preempted_node(&listed.on);
+    }
+    for pattern in &plan.expect.unreachable {
+        names.probes(pattern);
+    }
+    for signature in plan.expect.known_signatures().iter().chain(&plan.expect.fails) {
+        names.accepted_failure(signature);
+    }
     names.problems
 }
 
@@ -93,15 +97,14 @@ pub(crate) fn check_preconditions(
 pub(super) fn unmet_preconditions(plan: &Plan, instance: &dyn Instance, nodes: &[NodeSpec]) -> Vec<Diagnostic> {
     let mut problems = Vec::new();
     let mut admit = |name: &str, clients, args: &Table, place| {
-        problems.extend(instance.admits(name, clients, args).err().map(|error| diagnostic(&error).at(place)));
+        if let Err(error) = instance.admits(name, clients, args) {
+            problems.push(diagnostic(&error).at(place));
+        }
     };
     let role = instance.client_role();
     for workload in &plan.workloads {
-        let is_on = |node: &&NodeSpec| {
-            role.as_ref() == Some(&node.role) && workload.on.as_ref().is_none_or(|on| on.get_ref().names(node))
-        };
-        let args = workload.args.as_ref().map(|args| args.get_ref().clone()).unwrap_or_default();
-        admit(workload.name.get_ref(), nodes.iter().filter(is_on).count(), &args, workload.name.span());
+        let clients = nodes.iter().filter(|node| role.as_ref() == Some(&node.role) && workload.runs_on(node));
+        admit(workload.name.get_ref(), clients.count(), &workload.given_args(), workload.name.span());
     }
     for rule in &plan.faults {
         for what in rule.what.get_ref().all() {
@@ -159,7 +162,7 @@ impl Names<'_> {
     fn images(&mut self, plan: &Plan) {
         let Some(ImagesTable { of, role, .. }) = &plan.images else { return };
         let description = self.description;
-        let table = self.places.find(&(0..usize::MAX), |item| item == Item::Key("images")).unwrap_or(0..0);
+        let table = self.anywhere(Item::Key("images"));
         let place = |name| self.find(&(table.start..usize::MAX), Item::Text(name));
         if let Some(of) = of {
             let known: Vec<String> = description.image_checks.keys().cloned().collect();
@@ -315,7 +318,9 @@ impl Names<'_> {
                 let span = self.find(within, Item::Text(name));
                 self.known("action", "actions", name, &self.description.actions, span);
                 self.acts_on(name, args, within);
-                on.iter().flat_map(|on| &on.0).for_each(|target| self.operators(target, within));
+                for target in on.iter().flat_map(|on| &on.0) {
+                    self.operators(target, within);
+                }
             }
             What::Fault(Fault::Buggify(points)) => {
                 let sites = PROBES.iter().filter(|probe| probe.kind == ProbeKind::Buggify);
@@ -335,7 +340,8 @@ impl Names<'_> {
         let sites = PROBES.iter().filter(|probe| matches!(probe.kind, ProbeKind::Sometimes | ProbeKind::Reachable));
         if !self.description.may_have_probe(pattern) && !sites.clone().any(|probe| glob_matches(pattern, probe.name)) {
             let help = suggest(pattern, "probes", sites.map(|probe| probe.name));
-            let problem = Diagnostic::error(format!("no probe is named `{pattern}`")).at(self.anywhere(pattern));
+            let problem =
+                Diagnostic::error(format!("no probe is named `{pattern}`")).at(self.anywhere(Item::Text(pattern)));
             self.report(problem.label("no `sometimes!` or `reachable!` has this name").help(help));
         }
     }
@@ -344,12 +350,13 @@ impl Names<'_> {
         if is_of(signature, VACUOUS) {
             let problem = Diagnostic::error(format!("expected the signature of a failure, found `{signature}`"));
             let help = "remove it: a sweep reports an occasional vacuous run, and passes unless most runs are vacuous";
-            self.report(problem.at(self.anywhere(signature)).label("a run that tested nothing cannot pass").help(help));
+            let place = self.anywhere(Item::Text(signature));
+            self.report(problem.at(place).label("a run that tested nothing cannot pass").help(help));
         }
     }
 
-    fn anywhere(&self, text: &str) -> Range<usize> {
-        self.places.find(&(0..usize::MAX), |item| item == Item::Text(text)).unwrap_or(0..0)
+    fn anywhere(&self, wanted: Item<'_>) -> Range<usize> {
+        self.places.first_from(0, wanted).unwrap_or(0..0)
     }
 
     /// Checks that the target of an action names operators.
@@ -374,8 +381,7 @@ impl Names<'_> {
             if nodes.iter().any(|node| MaxDown::is_of(pattern, node) && node.role != OPERATOR) {
                 continue;
             }
-            let all = 0..usize::MAX;
-            let place = self.places.find(&all, |item| item == Item::Key(pattern)).unwrap_or(0..0);
+            let place = self.anywhere(Item::Key(pattern));
             let groups: Set<&str> = nodes
                 .iter()
                 .filter(|node| node.role != OPERATOR)
@@ -391,13 +397,13 @@ impl Names<'_> {
 
     fn preempted_node(&mut self, name: &str) {
         if let Some(nodes) = self.nodes.filter(|nodes| nodes.iter().all(|node| node.name != name)) {
-            let place = self.places.find(&(0..usize::MAX), |item| item == Item::Text(name)).unwrap_or(0..0);
+            let place = self.anywhere(Item::Text(name));
             self.known("node", "nodes", name, &Vec::from_iter(nodes.iter().map(|node| node.name.clone())), place);
         }
     }
 
     fn find(&self, within: &Range<usize>, wanted: Item<'_>) -> Range<usize> {
-        self.places.find(within, |item| item == wanted).unwrap_or_else(|| within.clone())
+        self.places.of_item(wanted, within)
     }
 
     fn targets(&mut self, targets: &Targets, choice: Choice, within: &Range<usize>) {

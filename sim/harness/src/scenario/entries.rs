@@ -17,17 +17,12 @@ pub(super) fn remove_disabled(root: &mut Table) -> Vec<Diagnostic> {
     let mut dropped = Set::new();
     for list in ["fault", "workload"] {
         retain(root, list, |entry| {
-            let enabled = match entry.remove("enabled") {
-                None => true,
-                Some(value) => value.get_ref().as_bool().unwrap_or_else(|| {
-                    let found = value.get_ref().type_str();
-                    problems.push(
-                        Diagnostic::error(format!("expected true or false, found a value of type {found}"))
-                            .at(value.span())
-                            .label("expected true, false or { chance = 0.5 }"),
-                    );
-                    true
-                }),
+            let Some(value) = entry.remove("enabled") else { return true };
+            let Some(enabled) = value.get_ref().as_bool() else {
+                let found = value.get_ref().type_str();
+                let problem = Diagnostic::error(format!("expected true or false, found a value of type {found}"));
+                problems.push(problem.at(value.span()).label("expected true, false or { chance = 0.5 }"));
+                return true;
             };
             if !enabled && list == "fault" {
                 dropped.extend(text(entry, "name"));

@@ -35,11 +35,11 @@ impl ScenarioError {
     pub fn new(source: Source, mut diagnostics: Vec<Diagnostic>) -> ScenarioError {
         diagnostics.sort_by_key(|diagnostic| diagnostic.span.as_ref().map_or(0, |span| span.start));
         let mut unique: Vec<Diagnostic> = Vec::with_capacity(diagnostics.len());
-        diagnostics.into_iter().for_each(|diagnostic| {
+        for diagnostic in diagnostics {
             if !unique.contains(&diagnostic) {
                 unique.push(diagnostic);
             }
-        });
+        }
         ScenarioError { diagnostics: unique, source }
     }
 
@@ -116,9 +116,8 @@ impl ScenarioError {
 
 /// The span, moved to the nearest whole characters of the text.
 fn within(text: &str, span: &Range<usize>) -> Range<usize> {
-    let start = (0..=span.start.min(text.len())).rev().find(|&at| text.is_char_boundary(at)).unwrap_or(0);
-    let end = (span.end..text.len()).find(|&at| text.is_char_boundary(at)).unwrap_or(text.len());
-    start..end.max(start)
+    let start = text.floor_char_boundary(span.start);
+    start..text.ceil_char_boundary(span.end).max(start)
 }
 
 impl fmt::Display for ScenarioError {

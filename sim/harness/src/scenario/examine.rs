@@ -57,12 +57,9 @@ pub fn examine(draft: &Draft, system: Option<&dyn DynSystem>) -> Examined {
         widest
     };
     let widest = lint(Choices::Pass(0)).min(MAX_PASSES);
-    (1..widest).for_each(|pass| {
-        lint(Choices::Pass(pass));
-    });
-    (0..SEEDS).for_each(|seed| {
-        lint(Choices::Seed(seed));
-    });
+    for choices in (1..widest).map(Choices::Pass).chain((0..SEEDS).map(Choices::Seed)) {
+        lint(choices);
+    }
     if !findings.all.is_empty() {
         return Examined { scenario: None, findings: draft.error(findings.all) };
     }
@@ -103,7 +100,9 @@ impl SystemCheck<'_> {
             self.faults(system, instance.as_ref(), problems);
         }
         // With a damaged table, defaults have replaced what the author meant.
-        if let (Some(instance), Some(nodes), true) = (&instance, &nodes, problems.is_empty()) {
+        if problems.is_empty()
+            && let (Some(instance), Some(nodes)) = (&instance, &nodes)
+        {
             problems.extend(unmet_preconditions(self.plan, instance.as_ref(), nodes));
         }
         instance
@@ -111,9 +110,8 @@ impl SystemCheck<'_> {
 
     fn workloads(&self, instance: &dyn Instance, problems: &mut Vec<Diagnostic>) {
         for workload in &self.plan.workloads {
-            let args = workload.args.as_ref().map(|args| args.get_ref().clone()).unwrap_or_default();
             let damaged = workload.args.as_ref().is_some_and(|args| self.suppressed.covers(&args.span()));
-            self.table(args, args_span(workload), problems, damaged, |args| {
+            self.table(workload.given_args(), args_span(workload), problems, damaged, |args| {
                 instance.workload_args(workload.name.get_ref(), args.clone()).map(drop)
             });
         }

@@ -55,7 +55,7 @@ fn workload_entry(workload: &WorkloadTable) -> WorkloadEntry {
         name: workload.name.get_ref().clone(),
         phase: workload.phase,
         on: workload.on.as_ref().map(|on| on.get_ref().clone()),
-        args: workload.args.as_ref().map(|args| args.get_ref().clone()).unwrap_or_default(),
+        args: workload.given_args(),
         restart: workload.restart,
         enabled: None,
     }

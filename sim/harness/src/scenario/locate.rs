@@ -35,8 +35,18 @@ impl<'t> Places<'t> {
         if check(&Places(Vec::new())).is_empty() { Vec::new() } else { check(&Places::of(root)) }
     }
 
+    /// The span of the first such item inside `within`, or else all of `within`.
+    pub(super) fn of_item(&self, wanted: Item<'_>, within: &Range<usize>) -> Range<usize> {
+        self.find(within, |item| item == wanted).unwrap_or_else(|| within.clone())
+    }
+
+    /// The span of the first such item from an offset on.
+    pub(super) fn first_from(&self, offset: usize, wanted: Item<'_>) -> Option<Range<usize>> {
+        self.find(&(offset..usize::MAX), |item| item == wanted)
+    }
+
     /// The span of the first item inside `within` that satisfies `wanted`.
-    pub(super) fn find(&self, within: &Range<usize>, wanted: impl Fn(Item<'t>) -> bool) -> Option<Range<usize>> {
+    fn find(&self, within: &Range<usize>, wanted: impl Fn(Item<'t>) -> bool) -> Option<Range<usize>> {
         let first = self.0.partition_point(|(span, _)| span.start < within.start);
         let mut inside = self.0[first..].iter().take_while(|(span, _)| span.start <= within.end);
         inside.find(|(span, item)| span.end <= within.end && wanted(*item)).map(|(span, _)| span.clone())

@@ -4,7 +4,6 @@ use std::fmt;
 
 use seedbed_core::base::glob_matches;
 use serde::de::{Error, MapAccess, Unexpected, Visitor};
-use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::system::{NodeSpec, OPERATOR};
@@ -83,11 +82,7 @@ impl Serialize for MaxDown {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match &self.limits[..] {
             [(pattern, limit)] if pattern == "*" => limit.serialize(serializer),
-            limits => {
-                let mut table = serializer.serialize_map(Some(limits.len()))?;
-                limits.iter().try_for_each(|(pattern, limit)| table.serialize_entry(pattern, limit))?;
-                table.end()
-            }
+            limits => serializer.collect_map(limits.iter().map(|(pattern, limit)| (pattern, limit))),
         }
     }
 }

@@ -34,8 +34,7 @@ pub(crate) mod when;
 
 pub use bounds::{Bounds, Unit};
 pub(crate) use check::{check, check_preconditions, unknown_function};
-pub use counters::is_minimum_a_guarantee;
-pub use counters::{IMAGE_POINTS, IMAGE_STATES, IMAGES, IMAGES_COMPLETE, IMAGES_CUT};
+pub use counters::{IMAGE_POINTS, IMAGE_STATES, IMAGES, IMAGES_COMPLETE, IMAGES_CUT, is_minimum_a_guarantee};
 pub(crate) use draw::setup_seed;
 pub use error::{Place, ScenarioError, suggest};
 pub use examine::{Examined, examine};

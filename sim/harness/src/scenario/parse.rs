@@ -69,7 +69,7 @@ impl Draft {
 
     /// The span of the first string with this value.
     pub fn place_of(&self, text: &str) -> Option<Range<usize>> {
-        locate::Places::of(&self.tree).find(&(0..usize::MAX), |item| item == locate::Item::Text(text))
+        locate::Places::of(&self.tree).first_from(0, locate::Item::Text(text))
     }
 
     /// The path and the text of the file.

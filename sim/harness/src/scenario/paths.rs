@@ -33,10 +33,10 @@ fn find_under(step: Step, value: &Spanned<Value>, span: &Range<usize>) -> Option
 pub(super) fn spans(value: &Spanned<Value>, all: &mut Vec<Range<usize>>) {
     all.push(value.span());
     match value.get_ref() {
-        Value::Table(table) => table.iter().for_each(|(key, value)| {
-            all.push(key.span());
-            spans(value, all);
-        }),
+        Value::Table(table) => {
+            all.extend(table.keys().map(Spanned::span));
+            table.values().for_each(|value| spans(value, all));
+        }
         Value::Array(array) => array.iter().for_each(|value| spans(value, all)),
         _ => {}
     }

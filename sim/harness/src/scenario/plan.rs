@@ -22,7 +22,7 @@ use super::max_down::MaxDown;
 use super::schema;
 use super::target::Targets;
 use super::when::When;
-use crate::system::{Description, Instance, Swarm};
+use crate::system::{Description, Instance, NodeSpec, Swarm};
 
 /// A scenario with the draws of one seed applied. Only the targets and times of faults remain to be drawn.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
@@ -138,14 +138,18 @@ impl Plan {
     pub(crate) fn names_of_settings(&self) -> BTreeSet<String> {
         fn add(names: &mut BTreeSet<String>, prefix: &str, table: &toml::Table) {
             for (key, value) in table {
-                value.as_table().inspect(|table| add(names, &format!("{prefix}{key}."), table));
+                if let toml::Value::Table(table) = value {
+                    add(names, &format!("{prefix}{key}."), table);
+                }
                 names.insert(format!("{prefix}{key}"));
             }
         }
         let mut names = BTreeSet::new();
         add(&mut names, "", self.system.get_ref());
         for WorkloadTable { name, args, .. } in &self.workloads {
-            args.iter().for_each(|args| add(&mut names, &format!("{name}."), args.get_ref()));
+            if let Some(args) = args {
+                add(&mut names, &format!("{name}."), args.get_ref());
+            }
         }
         names
     }
@@ -347,6 +351,18 @@ pub struct WorkloadTable {
     /// Whether a client that restarts during the phase runs the workload again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restart: bool,
+}
+
+impl WorkloadTable {
+    /// The arguments that the scenario gives, without their defaults.
+    pub(crate) fn given_args(&self) -> toml::Table {
+        self.args.as_ref().map(|args| args.get_ref().clone()).unwrap_or_default()
+    }
+
+    /// Whether the workload runs on this client.
+    pub(crate) fn runs_on(&self, client: &NodeSpec) -> bool {
+        self.on.as_ref().is_none_or(|on| on.get_ref().names(client))
+    }
 }
 
 /// `[[fault]]`: a fault and its trigger.

@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 pub(crate) use seedbed_core::base::ZONES;
 use seedbed_core::base::{NodeSpec, glob_matches};
+use serde::de::value::SeqAccessDeserializer;
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -82,6 +83,11 @@ impl Target {
         }
     }
 
+    /// Whether it is the set of zones, from which `random(zone)` draws whole zones.
+    pub(crate) fn is_zones(&self) -> bool {
+        matches!(self, Target::Name(name) if name == ZONES)
+    }
+
     /// The target and its subexpressions, outermost first.
     pub(crate) fn parts(&self) -> Vec<&Target> {
         let mut parts = vec![self];
@@ -138,10 +144,8 @@ impl FromStr for Target {
     type Err = Diagnostic;
 
     fn from_str(text: &str) -> Result<Target, Diagnostic> {
-        let terms = split(text, '&')
-            .into_iter()
-            .map(|term| parse_term(term, text))
-            .collect::<Result<Vec<Target>, Diagnostic>>()?;
+        let terms = split(text, '&').into_iter().map(|term| parse_term(term, text));
+        let terms: Vec<Target> = terms.collect::<Result<_, _>>()?;
         match <[Target; 1]>::try_from(terms) {
             Ok([one]) => Ok(one),
             Err(terms) => Ok(Target::And(terms)),
@@ -206,7 +210,7 @@ fn parse_term(term: &str, whole: &str) -> Result<Target, Diagnostic> {
             Err(Diagnostic::error(format!("`{of}` is already a draw"))
                 .help(format!("draws cannot be nested; use a single one, as in {function}(server)")))
         }
-        of if of.parts().len() > 1 && of.parts().contains(&&Target::Name(ZONES.to_owned())) => {
+        of if of.parts().len() > 1 && of.parts().into_iter().any(Target::is_zones) => {
             Err(Diagnostic::error(format!("`{of}` cannot be drawn from"))
                 .help(format!("draw the zones separately, as in random({ZONES}) & server")))
         }
@@ -303,12 +307,8 @@ impl<'de> Deserialize<'de> for Targets {
             fn visit_str<E: Error>(self, text: &str) -> Result<Targets, E> {
                 Ok(Targets(vec![text.parse().map_err(Diagnostic::into_serde)?]))
             }
-            fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Targets, A::Error> {
-                let mut targets = Vec::new();
-                while let Some(target) = seq.next_element()? {
-                    targets.push(target);
-                }
-                Ok(Targets(targets))
+            fn visit_seq<A: SeqAccess<'de>>(self, seq: A) -> Result<Targets, A::Error> {
+                Vec::deserialize(SeqAccessDeserializer::new(seq)).map(Targets)
             }
         }
         deserializer.deserialize_any(ManyVisitor)

@@ -62,7 +62,9 @@ impl<'a> Warnings<'a> {
         lint.links_of_clients();
         lint.breakpoints();
         lint.known(instance);
-        plan.faults.iter().for_each(|rule| lint.rule(rule));
+        for rule in &plan.faults {
+            lint.rule(rule);
+        }
         lint.expectations("run", &plan.expect.run);
         lint.expectations("sweep", &plan.expect.sweep);
     }
@@ -89,11 +91,8 @@ impl<'a> Warnings<'a> {
 
     /// The entries of a list.
     fn entries(&self, list: &str) -> impl Iterator<Item = &'a Table> + use<'a> {
-        let entries = match self.tree.get(list).map(Spanned::get_ref) {
-            Some(Value::Array(entries)) => Some(entries),
-            _ => None,
-        };
-        entries.into_iter().flat_map(|entries| entries.iter()).filter_map(|entry| entry.get_ref().as_table())
+        let entries = self.tree.get(list).and_then(|list| list.get_ref().as_array()).unwrap_or_default();
+        entries.iter().filter_map(|entry| entry.get_ref().as_table())
     }
 
     /// Warns of entries that no seed enables, which appear in no sample.
@@ -162,19 +161,19 @@ impl Linter<'_, '_> {
     fn known(&mut self, instance: &dyn Instance) {
         let (plan, places) = (self.plan, self.warnings.places);
         let Some(list) = value_at(self.warnings.tree, &["expect", "known"]).map(Spanned::span) else { return };
-        let place = |key: &str| places.find(&(list.start..usize::MAX), |item| item == Item::Key(key));
+        let place = |key: &str| places.first_from(list.start, Item::Key(key)).unwrap_or(list.clone());
         let (counters, settings) = (self.counters(), plan.settings(instance));
         for known in &plan.expect.known {
             for name in known.needs.keys() {
                 let is_counted = counters.contains(name) || EVENTS.iter().any(|event| event.name == name);
-                self.note(place(name).unwrap_or(list.clone()), "needs", !is_counted, || {
+                self.note(place(name), "needs", !is_counted, || {
                     Diagnostic::warning(format!("nothing counts `{name}`"))
                         .label("the count is always 0")
                         .help(suggest(name, "counters", counters.iter().map(String::as_str)))
                 });
             }
             for path in known.with.keys() {
-                self.note(place(path).unwrap_or(list.clone()), "with", setting(&settings, path).is_none(), || {
+                self.note(place(path), "with", setting(&settings, path).is_none(), || {
                     Diagnostic::warning(format!("there is no setting `{path}`"))
                         .label("this entry never applies")
                         .help("write a key of [system], [run], [network] or [disk] in quotes, as in \"disk.model\"")
@@ -209,13 +208,9 @@ impl Linter<'_, '_> {
         for workload in &plan.workloads {
             let Some(on) = &workload.on else { continue };
             let bad = !self.cluster.clients().any(|node| on.get_ref().names(node));
-            let clients: Vec<String> = self.cluster.clients().map(|node| node.name.clone()).collect();
+            let help = suggest("", "clients", self.cluster.clients().map(|node| node.name.as_str()));
             self.note(on.span(), "on", bad, || {
-                Diagnostic::warning("the workload never runs").label("none of these is a client").help(suggest(
-                    "",
-                    "clients",
-                    clients.iter().map(String::as_str),
-                ))
+                Diagnostic::warning("the workload never runs").label("none of these is a client").help(help)
             });
         }
     }
@@ -239,13 +234,9 @@ impl Linter<'_, '_> {
                     })
             });
         }
-        let choices = table_at(tree, &what).and_then(|table| table.get("one_of"));
-        let place = |index: usize| match choices.map(Spanned::get_ref) {
-            Some(Value::Array(choices)) => choices.get(index).map_or(what.clone(), Spanned::span),
-            _ => what.clone(),
-        };
+        let choices = table_at(tree, &what).and_then(|table| table.get("one_of")?.get_ref().as_array());
         for (index, what) in all.iter().enumerate() {
-            let within = place(index);
+            let within = choices.and_then(|choices| choices.get(index)).map_or(rule.what.span(), Spanned::span);
             if let Action::OneOf(choices) = rule.what.get_ref() {
                 self.note(within.clone(), "weight", choices[index].weight == 0, || {
                     Diagnostic::warning("this alternative is never drawn")
@@ -415,19 +406,16 @@ impl Linter<'_, '_> {
         let (mut taken, mut names) = (Set::new(), Set::new());
         for (index, group) in groups.iter().enumerate() {
             let all = self.cluster.len();
-            let mut is_taken = |target: &Target| match (target, self.cluster.nodes_of(target)) {
+            let is_taken = |target: &Target| match (target, self.cluster.nodes_of(target)) {
                 (Target::Rest, _) => taken.len() == all,
                 (_, Some(nodes)) => !nodes.is_empty() && nodes.is_subset(&taken),
                 (target @ Target::Name(_), None) => names.contains(&target.to_string()),
                 _ => false,
             };
-            let bad = !group.0.is_empty() && group.0.iter().all(&mut is_taken);
-            let place = table_at(self.warnings.tree, within)
-                .and_then(|table| match table.get("partition")?.get_ref().get("groups")?.get_ref() {
-                    Value::Array(groups) => groups.get(index).map(Spanned::span),
-                    _ => None,
-                })
-                .unwrap_or_else(|| within.clone());
+            let bad = !group.0.is_empty() && group.0.iter().all(is_taken);
+            let written = table_at(self.warnings.tree, within)
+                .and_then(|table| table.get("partition")?.get_ref().get("groups")?.get_ref().as_array()?.get(index));
+            let place = written.map_or(within.clone(), Spanned::span);
             for target in &group.0 {
                 names.insert(target.to_string());
                 taken.extend(self.cluster.nodes_of(target).unwrap_or_default());
@@ -456,9 +444,10 @@ impl Linter<'_, '_> {
         let Some(event) = events.iter().find(|event| Some(&event.name) == when.event.as_ref()) else { return };
         for (field, wanted) in &when.fields {
             let Some(kind) = type_of(event, field) else { continue };
-            let place = self.warnings.places.find(span, |item| item == Item::Key(field));
-            let place = place.unwrap_or_else(|| span.clone());
-            if let (true, Some(name)) = (EventKind::is_node(kind), wanted.as_str()) {
+            let place = self.warnings.places.of_item(Item::Key(field), span);
+            if EventKind::is_node(kind)
+                && let Some(name) = wanted.as_str()
+            {
                 let names = || self.cluster.names();
                 let known = names().any(|known| known == name);
                 let help = suggest(name, "nodes", names());

@@ -32,16 +32,11 @@ impl Rules<'_> {
                     && let Some(target) = targets.mentions(&Target::This)
                 {
                     let help = "`self` is the node on which `when` has matched";
-                    self.report(
-                        "`self` without `when`",
-                        self.span_of(target, &span),
-                        "there is no triggering node",
-                        help,
-                    );
+                    let place = self.span_of(target, &span);
+                    self.report("`self` without `when`", place, "there is no triggering node", help);
                 }
                 if self.plan.frozen.is_none() {
-                    let key = self.places.find(&span, |item| item == Item::Key(what.name()));
-                    self.not_empty(targets, key.unwrap_or_else(|| span.clone()));
+                    self.not_empty(targets, self.places.of_item(Item::Key(what.name()), &span));
                 }
             }
             match what {
@@ -53,7 +48,7 @@ impl Rules<'_> {
     }
 
     fn message(&mut self, rule: &FaultRule, within: &Range<usize>) {
-        let key = self.places.find(within, |item| item == Item::Key("message")).unwrap_or_else(|| within.clone());
+        let key = self.places.of_item(Item::Key("message"), within);
         if rule.when.as_ref().is_none_or(|when| when.get_ref().message().is_none()) {
             let help = "it acts on the message that triggers the rule, for example: when = { sent = \"Vote\" }";
             self.report("`message` without a message", key, "expected `sent` or `delivered` in `when`", help);
@@ -64,12 +59,8 @@ impl Rules<'_> {
     }
 
     fn nemesis(&mut self, nemesis: &Nemesis<Targets>, rule: &FaultRule, within: &Range<usize>) {
-        let key = |key| self.places.find(within, |item| item == Item::Key(key)).unwrap_or_else(|| within.clone());
-        if let Some(rest) = nemesis.targets().into_iter().find_map(|targets| targets.mentions(&Target::Rest)) {
-            let help = "`rest` is allowed only in a partition, where it means the nodes that are in no other group";
-            let title = format!("`rest` in the fault `{}`", nemesis.name());
-            self.report(title, self.span_of(rest, within), "expected nodes", help);
-        }
+        let key = |key| self.places.of_item(Item::Key(key), within);
+        self.without_rest(nemesis.name(), nemesis.targets(), within);
         if rule.lasts == Some(Every::Forever) {
             let help = "only a single fault can last forever, such as `crash`, `isolate` or `partition`";
             self.report(format!("`{}` forever", nemesis.name()), key(nemesis.name()), "expected a single fault", help);
@@ -105,14 +96,11 @@ impl Rules<'_> {
     }
 
     fn fault(&mut self, fault: &Fault<Targets>, within: &Range<usize>) {
-        let name = fault.name();
-        let key = |key| self.places.find(within, |item| item == Item::Key(key)).unwrap_or_else(|| within.clone());
+        let key = |key| self.places.of_item(Item::Key(key), within);
         if let Fault::Partition { groups, .. } = fault {
             self.partition(groups, key("groups"), within);
-        } else if let Some(rest) = fault.targets().into_iter().find_map(|targets| targets.mentions(&Target::Rest)) {
-            let help = "`rest` is allowed only in a partition, where it means the nodes that are in no other group";
-            let title = format!("`rest` in the fault `{name}`");
-            self.report(title, self.span_of(rest, within), "expected nodes", help);
+        } else {
+            self.without_rest(fault.name(), fault.targets(), within);
         }
         match fault {
             Fault::Link { set, .. } => {
@@ -130,12 +118,8 @@ impl Rules<'_> {
             }
             Fault::BitRot { sectors, files, .. } | Fault::BadSectors { sectors, files, .. } => {
                 if *sectors == 0 {
-                    self.report(
-                        "`sectors` is zero",
-                        key("sectors"),
-                        "expected at least 1",
-                        "omit it to affect one sector",
-                    );
+                    let help = "omit it to affect one sector";
+                    self.report("`sectors` is zero", key("sectors"), "expected at least 1", help);
                 }
                 if files.is_empty() {
                     let help = "omit it to affect all files, or use * to match any characters: \"wal/*\"";
@@ -163,6 +147,13 @@ impl Rules<'_> {
             }
             Fault::SlowCpu { poll, .. } => self.within_a_year("poll", *poll, key("poll")),
             _ => {}
+        }
+    }
+
+    fn without_rest(&mut self, fault: &str, targets: Vec<&Targets>, within: &Range<usize>) {
+        if let Some(rest) = targets.into_iter().find_map(|targets| targets.mentions(&Target::Rest)) {
+            let help = "`rest` is allowed only in a partition, where it means the nodes that are in no other group";
+            self.report(format!("`rest` in the fault `{fault}`"), self.span_of(rest, within), "expected nodes", help);
         }
     }
 

@@ -99,19 +99,15 @@ impl Rules<'_> {
         let expected = "expected the name of a system";
         match self.plan.system.get_ref().get("name") {
             Some(toml::Value::String(name)) if !name.is_empty() => {}
-            Some(_) => self.report(
-                "the name of the system must be a non-empty string",
-                self.span(&["system", "name"]),
-                expected,
-                "",
-            ),
+            Some(_) => {
+                let title = "the name of the system must be a non-empty string";
+                self.report(title, self.span(&["system", "name"]), expected, "");
+            }
             None if self.suppressed.system => {}
-            None => self.report(
-                "missing key `name`",
-                self.plan.system.span(),
-                expected,
-                "specify the system to test, for example: name = \"primary_backup\"",
-            ),
+            None => {
+                let help = "specify the system to test, for example: name = \"primary_backup\"";
+                self.report("missing key `name`", self.plan.system.span(), expected, help);
+            }
         }
     }
 
@@ -141,12 +137,8 @@ impl Rules<'_> {
             }
             if time.nanos() > DAY_NS {
                 let help = "a longer phase would take too long to simulate; make faults more frequent instead";
-                self.report(
-                    format!("`{key}` is more than a day"),
-                    self.span(&["run", key]),
-                    "expected at most 24h",
-                    help,
-                );
+                let span = self.span(&["run", key]);
+                self.report(format!("`{key}` is more than a day"), span, "expected at most 24h", help);
             }
         }
         for (key, time) in [("wake_jitter", run.wake_jitter), ("stall", run.stall)] {
@@ -162,12 +154,8 @@ impl Rules<'_> {
             let span = self.span(&["run", "preemptions"]);
             self.within_a_year("for", listed.lasts, span.clone());
             if listed.hit == 0 {
-                self.report(
-                    format!("`hit` of `{}` is zero", listed.at),
-                    span,
-                    "expected at least 1",
-                    "hits are counted from 1",
-                );
+                let title = format!("`hit` of `{}` is zero", listed.at);
+                self.report(title, span, "expected at least 1", "hits are counted from 1");
             }
         }
         for name in run.spin_loops.iter().filter(|name| !name.contains("+0x")) {
@@ -184,12 +172,8 @@ impl Rules<'_> {
             ("event_budget", run.event_budget, "expected at least 1 event"),
         ] {
             if budget == 0 {
-                self.report(
-                    format!("`{key}` is zero"),
-                    self.span(&["run", key]),
-                    expected,
-                    "omit it to use the default",
-                );
+                let help = "omit it to use the default";
+                self.report(format!("`{key}` is zero"), self.span(&["run", key]), expected, help);
             }
         }
     }
@@ -201,20 +185,18 @@ impl Rules<'_> {
     }
 
     fn properties(&mut self) {
-        for (table, problem) in [("network", self.plan.network.get_ref().problem()), ("disk", self.plan.disk.problem())]
-        {
+        let (network, disk) = (self.plan.network.get_ref(), &self.plan.disk);
+        let problems: [(&[&str], _); 5] = [
+            (&["network"], network.problem()),
+            (&["disk"], disk.problem()),
+            (&["network", "clients"], LinkConfig::default().patched(&network.clients).problem()),
+            (&["network", "quiet"], LinkConfig::default().patched(&network.quiet).problem()),
+            (&["disk", "quiet"], DiskConfig::default().patched(&disk.quiet).problem()),
+        ];
+        for (table, problem) in problems {
             if let Some(Problem { key, title, expected }) = problem {
-                self.report(title, self.span(&[table, key]), expected, "");
+                self.report(title, self.span(&[table, &[key]].concat()), expected, "");
             }
-        }
-        let network = *self.plan.network.get_ref();
-        for (table, patch) in [("clients", network.clients), ("quiet", network.quiet)] {
-            if let Some(Problem { key, title, expected }) = LinkConfig::default().patched(&patch).problem() {
-                self.report(title, self.span(&["network", table, key]), expected, "");
-            }
-        }
-        if let Some(Problem { key, title, expected }) = DiskConfig::default().patched(&self.plan.disk.quiet).problem() {
-            self.report(title, self.span(&["disk", "quiet", key]), expected, "");
         }
     }
 
@@ -387,12 +369,8 @@ impl Rules<'_> {
             let label = format!("{low} is not before the end of the main phase, which lasts {main}");
             self.report("the fault would never happen", every.span(), label, "");
         } else if !is_limited {
-            self.check_frequency(
-                high,
-                self.plan.run.main,
-                every.span(),
-                "increase the interval, or limit the fault with `times`",
-            );
+            let help = "increase the interval, or limit the fault with `times`";
+            self.check_frequency(high, self.plan.run.main, every.span(), help);
         }
     }
 
@@ -417,9 +395,7 @@ impl Rules<'_> {
 
 fn large_integers(value: &Spanned<Value>, found: &mut Vec<Range<usize>>) {
     match value.get_ref() {
-        Value::Integer(integer) if i64::try_from(*integer).is_err() => {
-            found.push(value.span());
-        }
+        Value::Integer(integer) if i64::try_from(*integer).is_err() => found.push(value.span()),
         Value::Array(array) => array.iter().for_each(|value| large_integers(value, found)),
         Value::Table(table) => table.values().for_each(|value| large_integers(value, found)),
         _ => {}

@@ -47,7 +47,7 @@ impl Rules<'_> {
 
     fn when(&mut self, spanned: &Spanned<When>) {
         let (when, span) = (spanned.get_ref(), spanned.span());
-        let key = |name| self.places.find(&span, |item| item == Item::Key(name)).unwrap_or_else(|| span.clone());
+        let key = |name| self.places.of_item(Item::Key(name), &span);
         let expected = || format!("expected one of `{}`", Awaited::KEYS.join("`, `"));
         let mut awaited = when.awaited();
         match (awaited.next(), awaited.next()) {

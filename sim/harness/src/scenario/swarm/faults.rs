@@ -63,7 +63,7 @@ impl Generator<'_> {
                     Some(other) => added.contains(other.as_str()),
                     None => self.is_enabled(&copy, rule.chance.map(|chance| share * chance)),
                 };
-                if is_enabled && self.add_rule(subject, &copy, rule.clone()).is_some() {
+                if is_enabled && self.add_rule(subject, &copy, rule.clone()) {
                     added.insert(name);
                 }
             }
@@ -75,7 +75,7 @@ impl Generator<'_> {
     pub(super) fn add_permanent_failure(&mut self, subject: &Subject<'_>) -> bool {
         let name = format!("{PREFIX}permanent-failure");
         let rule = &subject.template().permanent_failure;
-        self.is_enabled(&name, rule.chance) && self.add_rule(subject, &name, rule.clone()).is_some()
+        self.is_enabled(&name, rule.chance) && self.add_rule(subject, &name, rule.clone())
     }
 
     /// Appends rules for a subset of the actions that are possible with these parameters.
@@ -118,8 +118,8 @@ impl Generator<'_> {
         self.resolve(&format!("fault[{name}].enabled"), toml::toml! { chance = chance }.into()) == Value::Boolean(true)
     }
 
-    /// Appends a rule of the template under a name. `None` if the system survives none of its alternatives.
-    pub(super) fn add_rule(&mut self, subject: &Subject<'_>, name: &str, rule: Rule) -> Option<()> {
+    /// Appends a rule of the template under a name. Returns false if the system survives none of its alternatives.
+    pub(super) fn add_rule(&mut self, subject: &Subject<'_>, name: &str, rule: Rule) -> bool {
         let Rule { after, is_paced, mut needs, mut keys, .. } = rule;
         let path = format!("fault[{name}]");
         let mix = &subject.template().mix;
@@ -139,27 +139,28 @@ impl Generator<'_> {
         // An alternative that lacks a placeholder is dropped, but any other key that lacks one drops the whole rule.
         let placeholders = self.draw_placeholders(subject, &path);
         if let Some(Value::Array(alternatives)) = keys["do"].get_mut("one_of") {
-            alternatives.retain_mut(|alternative| substitute(alternative, &placeholders).is_some());
-            let one = self.choose(&format!("{path}#alternative"), alternatives)?.clone();
+            alternatives.retain_mut(|alternative| substitute(alternative, &placeholders));
+            let Some(one) = self.choose(&format!("{path}#alternative"), alternatives).cloned() else { return false };
             if self.resolve(&format!("{path}#one"), mix.one_alternative.clone()) == Value::Boolean(true) {
                 *alternatives = vec![one];
             }
         }
         let mut rule = Value::Table(keys);
-        substitute(&mut needs, &placeholders)?;
-        substitute(&mut rule, &placeholders)?;
+        if !substitute(&mut needs, &placeholders) || !substitute(&mut rule, &placeholders) {
+            return false;
+        }
 
         let mut rule = document::with_span(rule, &self.span);
         let mut draws = Draws::new(self.choices);
         draws.visit_rule(&path, rule.get_mut());
         assert!(draws.problems.is_empty(), "the draws of the template are valid: {:?}", draws.problems);
         self.push("fault", rule);
-        Some(())
+        true
     }
 
     /// Whether all placeholders in a part of the rule with this name have values.
     pub(super) fn has_values(&self, subject: &Subject<'_>, name: &str, part: &Value) -> bool {
-        substitute(&mut part.clone(), &self.draw_placeholders(subject, &format!("fault[{name}]"))).is_some()
+        substitute(&mut part.clone(), &self.draw_placeholders(subject, &format!("fault[{name}]")))
     }
 
     fn draw_placeholders(&self, subject: &Subject<'_>, path: &str) -> Placeholders {
@@ -238,27 +239,28 @@ impl Subject<'_> {
     }
 }
 
-/// Replaces the placeholders in all strings of a value. `None` if one of them has no value.
-fn substitute(value: &mut Value, placeholders: &Placeholders) -> Option<()> {
+/// Replaces the placeholders in all strings of a value. Returns false if one of them has no value.
+fn substitute(value: &mut Value, placeholders: &Placeholders) -> bool {
     match value {
         Value::String(text) => {
             let mut parts = text.split('$');
             let mut replaced = parts.next().unwrap_or_default().to_owned();
             for part in parts {
                 let (name, rest) = part.split_at(part.find([' ', ')']).unwrap_or(part.len()));
-                match placeholders.get(name)? {
-                    Value::String(word) => replaced.extend([word, rest]),
-                    number => {
+                match placeholders.get(name) {
+                    None => return false,
+                    Some(Value::String(word)) => replaced.extend([word, rest]),
+                    Some(number) => {
                         *value = number.clone();
-                        return Some(());
+                        return true;
                     }
                 }
             }
             *text = replaced;
-            Some(())
+            true
         }
-        Value::Array(array) => array.iter_mut().try_for_each(|value| substitute(value, placeholders)),
-        Value::Table(table) => table.iter_mut().try_for_each(|(_, value)| substitute(value, placeholders)),
-        _ => Some(()),
+        Value::Array(array) => array.iter_mut().all(|value| substitute(value, placeholders)),
+        Value::Table(table) => table.iter_mut().all(|(_, value)| substitute(value, placeholders)),
+        _ => true,
     }
 }

@@ -252,7 +252,9 @@ fn underlay(table: &mut Table, new: toml::Table, span: &Range<usize>) {
         match (table.get_mut(key.as_str()), value) {
             (None, value) => _ = table.insert(Spanned::new(span.clone(), key), document::with_span(value, span)),
             (Some(known), Value::Table(new)) => {
-                known.get_mut().as_table_mut().into_iter().for_each(|known| underlay(known, new.clone(), span));
+                if let Some(known) = known.get_mut().as_table_mut() {
+                    underlay(known, new, span);
+                }
             }
             (Some(_), _) => {}
         }

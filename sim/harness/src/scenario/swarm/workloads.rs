@@ -21,7 +21,11 @@ impl Generator<'_> {
         preferred: &Table,
         phases: &mut Set<Phase>,
     ) -> Option<()> {
-        for phase in [Phase::Main, Phase::Final].into_iter().filter(|phase| phases.insert(*phase)) {
+        for phase in [Phase::Main, Phase::Final] {
+            let is_specified = !phases.insert(phase);
+            if is_specified {
+                continue;
+            }
             for Suggested { workload, on, .. } in self.choose_workloads(subject, phase) {
                 let phase = Value::try_from(phase).expect("a phase has a name");
                 let mut entry = toml::toml! { name = workload phase = phase };
@@ -96,18 +100,14 @@ impl Subject<'_> {
 
     /// Whether the preconditions of a workload hold with these arguments.
     fn admits(&self, workload: &WorkloadTable, args: &Table) -> bool {
-        let clients = self.clients().filter(|node| workload.on.as_ref().is_none_or(|on| on.get_ref().names(node)));
+        let clients = self.clients().filter(|node| workload.runs_on(node));
         !self.instance.admits(workload.name.get_ref(), clients.count(), args).is_err_and(|error| error.is_objection())
     }
 }
 
-fn given_args(workload: &WorkloadTable) -> Table {
-    workload.args.as_ref().map(|args| args.get_ref().clone()).unwrap_or_default()
-}
-
 /// The given arguments of a workload, and those of the `offered` ones that it has under the same name and admits.
 fn args_with(subject: &Subject<'_>, workload: &WorkloadTable, schema: &Schema, offered: &Table) -> Table {
-    let mut args = given_args(workload);
+    let mut args = workload.given_args();
     for (key, value) in offered.iter().filter(|(key, _)| schema.as_value()["properties"].get(key).is_some()) {
         let mut changed = args.clone();
         changed.entry(key).or_insert_with(|| value.clone());
