@@ -33,7 +33,9 @@ impl Histogram {
         if let Some(bounds) = other.bounds {
             self.widen(bounds);
         }
-        other.buckets.iter().for_each(|&(bucket, count)| self.put(bucket, count));
+        for &(bucket, count) in &other.buckets {
+            self.put(bucket, count);
+        }
     }
 
     /// The number of values.
@@ -51,11 +53,13 @@ impl Histogram {
         let (min, max) = self.bounds?;
         let rank = (u128::from(self.count()) * u128::from(percent)).div_ceil(100).max(1);
         let mut seen = 0;
-        let bucket = self.buckets.iter().find(|(_, count)| {
-            seen += u128::from(*count);
-            seen >= rank
-        });
-        bucket.map(|(bucket, _)| middle_of(*bucket).min(max).max(min))
+        for &(bucket, count) in &self.buckets {
+            seen += u128::from(count);
+            if seen >= rank {
+                return Some(middle_of(bucket).min(max).max(min));
+            }
+        }
+        None
     }
 
     fn widen(&mut self, (low, high): (u64, u64)) {

@@ -27,8 +27,8 @@ pub(super) fn of<'a>(
         }
     }
     let mut recovery: BTreeMap<String, Recovery> = BTreeMap::new();
-    for &(kind, injected) in faults.iter().filter(|(kind, _)| *kind != Fault::<()>::Message(MessageFault::Drop).name())
-    {
+    let of_one_message = Fault::<()>::Message(MessageFault::Drop).name();
+    for &(kind, injected) in faults.iter().filter(|(kind, _)| *kind != of_one_message) {
         let after = ends.partition_point(|(invoked, _)| *invoked > injected);
         let of_kind = recovery.entry(kind.to_owned()).or_default();
         match after.checked_sub(1) {

@@ -12,21 +12,16 @@ pub(super) fn await_workloads(run: &Prepared<'_>, deadline: u64, running: &Runni
     let watch = Watch::begin();
     let bound = deadline.saturating_sub(world::now());
     let live = run.run_until(deadline, &|| running.left.get() == 0);
-    let failed = world::has_failed();
-    if running.left.get() == 0 || failed {
+    if running.left.get() == 0 || world::has_failed() {
         return;
     }
     if !live {
         return deadlock(running.left.get(), &running.clients.borrow());
     }
     let left = running.clients.borrow().clone();
-    let tried = watch.describe(&left);
-    world::with(|world| {
-        let who: Vec<String> = left.iter().map(|&node| world.name_of(node)).collect();
-        let within = Time::from_nanos(bound);
-        let text = format!("the {phase} workloads of {} did not finish within {within:#}\n{tried}", who.join(", "));
-        world.fail(Failure::new(FailureKind::Unfinished { phase, clients: who }, world.kernel.now, text));
-    });
+    let (tried, clients, within) = (watch.describe(&left), names(&left), Time::from_nanos(bound));
+    let text = format!("the {phase} workloads of {} did not finish within {within:#}\n{tried}", clients.join(", "));
+    fail(FailureKind::Unfinished { phase, clients }, text);
 }
 
 /// After the heal each client that is still running must complete an operation.
@@ -37,9 +32,7 @@ pub(super) fn await_progress(run: &Prepared<'_>, quiet: Time, main: &Running) {
         history::peek(|history| clients.iter().copied().filter(|&node| !history.has_ok_since(node, healed)).collect())
     };
     let watch = Watch::begin();
-    world::with(|world| world.halts.at_progress = true);
-    let live = run.run_until(healed + quiet.nanos(), &|| waiting().is_empty());
-    world::with(|world| world.halts.at_progress = false);
+    let live = run_watching_progress(run, healed + quiet.nanos(), &|| waiting().is_empty());
     let without = waiting();
     if without.is_empty() || world::has_failed() {
         return;
@@ -47,13 +40,10 @@ pub(super) fn await_progress(run: &Prepared<'_>, quiet: Time, main: &Running) {
     if !live {
         return deadlock(without.len(), &without);
     }
-    let tried = watch.describe(&without);
-    world::with(|world| {
-        let clients: Vec<String> = without.iter().map(|&node| world.name_of(node)).collect();
-        let who = clients.join(", ");
-        let text = format!("{who} completed no operation within {quiet:#} after everything was healed\n{tried}");
-        world.fail(Failure::new(FailureKind::NoProgress { clients }, world.kernel.now, text));
-    });
+    let (tried, clients) = (watch.describe(&without), names(&without));
+    let who = clients.join(", ");
+    let text = format!("{who} completed no operation within {quiet:#} after everything was healed\n{tried}");
+    fail(FailureKind::NoProgress { clients }, text);
 }
 
 /// After the heal a write must succeed, if the clients that are still running have written before and keep trying.
@@ -69,28 +59,36 @@ pub(super) fn await_write(run: &Prepared<'_>, healed: u64, deadline: u64, main: 
         return;
     }
     let watch = Watch::begin();
-    world::with(|world| world.halts.at_progress = true);
-    run.run_until(deadline, &is_done);
-    world::with(|world| world.halts.at_progress = false);
+    run_watching_progress(run, deadline, &is_done);
     if is_done() || world::has_failed() || !has_writes(&|entry| entry.invoked >= healed) {
         return;
     }
     let (tried, quiet) = (watch.describe(&clients), Time::from_nanos(deadline - healed));
-    world::with(|world| {
-        let clients = clients.iter().map(|&node| world.name_of(node)).collect();
-        let text = format!("no write succeeded within {quiet:#} after everything was healed\n{tried}");
-        world.fail(Failure::new(FailureKind::NoProgress { clients }, world.kernel.now, text));
-    });
+    let text = format!("no write succeeded within {quiet:#} after everything was healed\n{tried}");
+    fail(FailureKind::NoProgress { clients: names(&clients) }, text);
+}
+
+/// As [`Prepared::run_until`], and also asks `done` after each successful operation.
+fn run_watching_progress(run: &Prepared<'_>, deadline: u64, done: &dyn Fn() -> bool) -> bool {
+    world::with(|world| world.halts.at_progress = true);
+    let is_live = run.run_until(deadline, done);
+    world::with(|world| world.halts.at_progress = false);
+    is_live
+}
+
+fn names(nodes: &[NodeId]) -> Vec<String> {
+    nodes.iter().map(|node| node.name()).collect()
+}
+
+fn fail(kind: FailureKind, text: String) {
+    world::with(|world| world.fail(Failure::new(kind, world.kernel.now, text)));
 }
 
 /// Fails the run because nothing can happen any more.
 fn deadlock(pending: usize, clients: &[NodeId]) {
     let programs = programs(clients);
     let text = format!("nothing is runnable and no timer is set, but {pending} workloads have not finished{programs}");
-    world::with(|world| {
-        let clients = clients.iter().map(|&node| world.name_of(node)).collect();
-        world.fail(Failure::new(FailureKind::Deadlock { clients }, world.kernel.now, text));
-    });
+    fail(FailureKind::Deadlock { clients: names(clients) }, text);
 }
 
 /// What the programs are doing: those of the clients that wait, and those of other roles.
@@ -132,27 +130,25 @@ impl Watch {
     fn describe(&self, clients: &[NodeId]) -> String {
         let now = world::with(|world| world.net.sent());
         let mut lines: Vec<String> = clients.iter().take(MAX_CLIENTS).map(|&client| self.line(client, &now)).collect();
-        if let Some(more) = clients.len().checked_sub(MAX_CLIENTS).filter(|more| *more > 0) {
-            lines.push(format!("  and {more} more"));
+        if clients.len() > MAX_CLIENTS {
+            lines.push(format!("  and {} more", clients.len() - MAX_CLIENTS));
         }
         lines.join("\n") + &programs(clients)
     }
 
     fn line(&self, client: NodeId, now: &[Vec<u64>]) -> String {
         let mut answers: Vec<String> = Vec::new();
-        world::with(|world| {
-            for (from, (before, now)) in self.sent.iter().zip(now).enumerate() {
-                let count = now[client.index()] - before[client.index()];
-                if count > 0 && from != client.index() {
-                    answers.push(format!("{} ({count})", world.name_of(NodeId::new(from as u16))));
-                }
+        for (from, (before, now)) in self.sent.iter().zip(now).enumerate() {
+            let count = now[client.index()] - before[client.index()];
+            if count > 0 && from != client.index() {
+                answers.push(format!("{} ({count})", NodeId::new(from as u16).name()));
             }
-        });
+        }
         let answers = match answers.is_empty() {
             true => "no node sent it anything".to_owned(),
             false => format!("datagrams came from {}", answers.join(", ")),
         };
-        format!("  {} tried {}; {answers}", world::with(|world| world.name_of(client)), self.tried(client))
+        format!("  {} tried {}; {answers}", client.name(), self.tried(client))
     }
 
     /// The operations of a client that had not ended when the watch began.

@@ -90,10 +90,14 @@ impl Reseed {
         let seed = self.seed(original);
         if self.changes(Stream::Network) {
             world.net.reseed(seed);
-            world.nodes.iter_mut().for_each(|node| node.net_stack.reseed(seed, &node.name));
+            for node in &mut world.nodes {
+                node.net_stack.reseed(seed, &node.name);
+            }
         }
         if self.changes(Stream::Disk) {
-            world.disks.by_node.iter_mut().zip(&world.nodes).for_each(|(disk, node)| disk.reseed(seed, &node.name));
+            for (disk, node) in world.disks.by_node.iter_mut().zip(&world.nodes) {
+                disk.reseed(seed, &node.name);
+            }
         }
         if self.changes(Stream::Schedule) {
             world.kernel.reseed(seed);

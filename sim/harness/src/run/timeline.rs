@@ -130,16 +130,16 @@ fn one(rule: &Rule, i: u64, at_ns: Option<u64>) -> Planned {
         What::Nemesis(nemesis) => nemesis.describe(list),
     };
     let mut waits: Vec<String> = Vec::new();
-    waits.extend(rule.rule.when.as_ref().map(|when| when.get_ref().to_string()));
-    if rule.rule.when.is_some() {
+    if let Some(when) = &rule.rule.when {
+        waits.push(when.get_ref().to_string());
         waits.extend(rule.rule.at.as_ref().map(|at| format!("from {} on", at.get_ref())));
         waits.extend(rule.rule.every.as_ref().map(|every| format!("at intervals of {}", every.get_ref())));
     }
-    waits.extend(
-        rule.rule.after.as_ref().filter(|_| at_ns.is_none()).map(|after| format!("the end of `{}`", after.get_ref())),
-    );
-    if at_ns.is_none() && rule.rule.delay > Time::default() {
-        waits.push(format!("and {} more", rule.rule.delay));
+    if at_ns.is_none() {
+        waits.extend(rule.rule.after.as_ref().map(|after| format!("the end of `{}`", after.get_ref())));
+        if rule.rule.delay > Time::ZERO {
+            waits.push(format!("and {} more", rule.rule.delay));
+        }
     }
     waits.extend(rule.rule.during.as_ref().map(|during| format!("while `{}` is active", during.get_ref())));
     let waits_for = (!waits.is_empty()).then(|| waits.join(", "));

@@ -275,9 +275,7 @@ fn overlay(table: &mut toml::Table, with: &toml::Table) {
     for (key, value) in with {
         match (table.get_mut(key), value) {
             (Some(toml::Value::Table(inner)), toml::Value::Table(with)) => overlay(inner, with),
-            _ => {
-                table.insert(key.clone(), value.clone());
-            }
+            _ => _ = table.insert(key.clone(), value.clone()),
         }
     }
 }

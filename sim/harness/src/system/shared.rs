@@ -19,7 +19,7 @@ pub struct NamedSelector {
 }
 
 /// Queries the current state of a [`Protect`] fold.
-pub(super) type Protections = Rc<dyn Fn() -> Protected>;
+pub(crate) type Protections = Rc<dyn Fn() -> Protected>;
 /// Subscribes a fold to the events of the run that is about to begin.
 pub(super) type Install<T> = Rc<dyn Fn() -> T>;
 

@@ -40,9 +40,9 @@ impl Ended<'_> {
         let is_sound = self.finished.healed_ns.is_some() && !world::has_failed();
         let (images, enumeration) = points.take(is_sound);
         let key = Seed(self.prepared.run.seed).key(Purpose::Images, "recovery");
-        let mut opened = Vec::new();
+        let (mut opened, on_image) = (Vec::new(), on_image.unwrap_or(|| {}));
         for (number, Image { loss, for_check }) in (0..).zip(images).take_while(|_| !world::has_failed()) {
-            on_image.inspect(|on_image| on_image());
+            on_image();
             let (opener, disk) = for_check.expect("the images of a check have their disks");
             let origin = Origin { loss: &loss, opener: &opener, in_recovery: None };
             let second = sample_recovery(key, number);

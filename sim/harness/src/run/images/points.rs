@@ -266,14 +266,17 @@ impl Points {
 
     /// The images to open, in the order of the run. There are none unless the run `is_sound`.
     pub(super) fn take(&self, is_sound: bool) -> (Vec<Image>, Option<Enumeration>) {
-        let mut images = Vec::new();
-        let enumeration = self.states.as_ref().map(RefCell::borrow_mut).map(|mut states| {
+        let (mut images, mut enumeration) = (Vec::new(), None);
+        if let Some(states) = &self.states {
+            let mut states = states.borrow_mut();
             images = states.take();
             let found = is_sound.then_some(images.len() as u64);
-            Enumeration { points: self.points.get(), states: found, is_cut: states.is_cut }
-        });
+            enumeration = Some(Enumeration { points: self.points.get(), states: found, is_cut: states.is_cut });
+        }
         images.extend(self.drawn.take());
-        images.retain(|_| is_sound);
+        if !is_sound {
+            images.clear();
+        }
         images.sort_by_key(|Image { loss, .. }| (loss.point, !loss.is_state(), loss.number));
         (images, enumeration)
     }

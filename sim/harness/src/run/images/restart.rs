@@ -140,6 +140,7 @@ impl Run<'_> {
     /// or else of the first.
     pub(in crate::run) fn restart_on_images(&self, options: RunOptions) -> Result<Report, RunError> {
         let &RunOptions { ref checks, coverage, reseed, lossless, on_image, .. } = &options;
+        let on_image = on_image.unwrap_or(|| {});
         let plain = || RunOptions { checks: checks.clone(), coverage, reseed, lossless, ..RunOptions::default() };
         let (mut report, Noted { losses, mut enumeration, faults }) = self.execute(Execution::default(), plain())?;
         if let Some(enumeration) = enumeration.as_mut().filter(|_| has_failed(&report)) {
@@ -156,7 +157,7 @@ impl Run<'_> {
         let is_long = report.events > EVENTS_PER_FORK || !self.description.executables.is_empty();
         let is_worthwhile = is_long && losses.len() > 1 && !has_failed(&report) && self.code_meter.is_none();
         if let Some(snapshots) = options.snapshots.clone().filter(|_| is_worthwhile) {
-            on_image.inspect(|on_image| on_image());
+            on_image();
             let forks = Arc::new(Forks { losses: losses.clone(), snapshots, reports: Mutex::default() });
             self.execute(striking(Strike::InChildren(forks.clone())), plain())?;
             if forks.snapshots.is_cancelled() {
@@ -165,7 +166,7 @@ impl Run<'_> {
             forked = std::mem::take(&mut *forks.reports()).into_iter();
         }
         while let Some(loss) = losses.get(opened).filter(|_| !has_failed(&report)) {
-            on_image.inspect(|on_image| on_image());
+            on_image();
             let mut again = match forked.next().flatten() {
                 Some(report) => *report,
                 None => self.execute(striking(Strike::At(loss.clone())), plain())?.0,

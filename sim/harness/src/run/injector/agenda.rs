@@ -133,6 +133,12 @@ impl State {
         self.agenda.push(Reverse((at, due)));
     }
 
+    /// Takes the first entry of the agenda, if its time has come.
+    pub(super) fn pop_due(&mut self, now: u64) -> Option<Due> {
+        let Reverse((at, _)) = self.agenda.peek()?;
+        if *at <= now { self.agenda.pop().map(|Reverse((_, due))| due) } else { None }
+    }
+
     pub(super) fn await_exact_fault(&mut self) {
         let next = self.exact_faults.last().map(|(exact, _)| (exact.poll, exact.observation));
         world::with(|world| world.faults.next_exact = next);

@@ -14,12 +14,13 @@ impl Injector {
         if let Some(why) = self.protects_from(fault) {
             return Some(why.to_owned());
         }
-        if let Some(why) = is_permanent.then(|| self.leaves_no_majority(fault)).flatten() {
+        if is_permanent && let Some(why) = self.leaves_no_majority(fault) {
             return Some(why);
         }
         let restarts = || self.state.borrow().injected.iter().map(|it| it.fault.takes_down().len() as u64).sum::<u64>();
-        if let Some(budget) =
-            self.restart_budget.get().filter(|budget| !fault.takes_down().is_empty() && restarts() >= *budget)
+        if let Some(budget) = self.restart_budget.get()
+            && !fault.takes_down().is_empty()
+            && restarts() >= budget
         {
             return Some(format!("faults have used up the restart_budget of {budget}"));
         }

@@ -9,7 +9,6 @@ use seedbed_core::trace::Kind;
 use seedbed_core::world;
 
 use super::agenda::{Active, Due, Firing, InjectedFault};
-use super::rule::slot;
 use super::{Injector, budget, targets};
 use crate::scenario::plan::{Exact, FOREVER_NS, What};
 use crate::scenario::target::Targets;
@@ -42,23 +41,21 @@ impl Injector {
         let (what, lasts, i) = {
             let mut state = self.state.borrow_mut();
             let rule = &mut state.rules[index];
-            if rule.fired >= rule.times() {
+            if !rule.may_fire() {
                 return;
             }
             // A timed rule draws by the number of its occurrence, so that a plan can predict the draws.
             let i = if rule.rule.when.is_some() { rule.tried } else { rule.times_due.saturating_sub(1) };
             rule.tried += 1;
-            let rule = &state.rules[index];
             (rule.what(i).clone(), rule.lasts(i), i)
         };
+        let cause = Cause { rule: index, point, ends_rule: true, bridge: None };
         match what {
             What::Fault(fault) => match self.resolve_fault(fault, index, i, about) {
-                Ok(fault) => self.inject(Cause { rule: index, point, ends_rule: true, bridge: None }, fault, lasts),
+                Ok(fault) => self.inject(cause, fault, lasts),
                 Err(why) => self.missed(index, why),
             },
-            What::Nemesis(nemesis) => {
-                self.begin(nemesis, Cause { rule: index, point, ends_rule: true, bridge: None }, i, lasts, about)
-            }
+            What::Nemesis(nemesis) => self.begin(nemesis, cause, i, lasts, about),
         }
     }
 
@@ -69,12 +66,7 @@ impl Injector {
 
     /// Starts a nemesis. Its first step may happen now; later steps are on the agenda.
     fn begin(&self, nemesis: Nemesis<Targets>, cause: Cause<'_>, i: u64, lasts: Option<u64>, about: Option<NodeId>) {
-        let key = self.state.borrow().rules[cause.rule].key;
-        let mut next = slot::TARGETS;
-        let mut draw = || {
-            next += 1;
-            key.draw(next, i)
-        };
+        let mut draw = self.state.borrow().rules[cause.rule].target_draws(i);
         let name = nemesis.name();
         let wanted = nemesis.nodes().to_string();
         let nemesis = nemesis.map(|targets| self.resolve(&targets, &[], about, &mut draw));
@@ -219,17 +211,13 @@ impl Injector {
         };
         self.assert_ends_now(id, ends);
         faults::note_change(self.state.borrow().has_active_fault());
-        if let Some((count, means)) = fault.evidence() {
-            let idle = world::with(|world| {
-                let idle = count(&world.effects) == before;
-                world.effects.idle_faults += u64::from(idle);
-                idle
-            });
-            if idle {
-                let rule = &mut self.state.borrow_mut().rules[rule];
-                rule.idle += 1;
-                rule.idle_means = means;
-            }
+        if let Some((count, means)) = fault.evidence()
+            && world::with(|world| count(&world.effects)) == before
+        {
+            world::with(|world| world.effects.idle_faults += 1);
+            let rule = &mut self.state.borrow_mut().rules[rule];
+            rule.idle += 1;
+            rule.idle_means = means;
         }
         self.state.borrow_mut().applying = true;
         fault::undo(id, &fault, self);
@@ -270,12 +258,8 @@ impl SystemHooks for Injector {
 impl Injector {
     /// The parameters of a node that faults have replaced.
     pub(crate) fn parameters_of(&self, node: NodeId) -> toml::Table {
-        self.parameters
-            .borrow()
-            .iter()
-            .filter(|(_, on, _)| *on == node)
-            .flat_map(|(_, _, table)| table.clone())
-            .collect()
+        let parameters = self.parameters.borrow();
+        parameters.iter().filter(|(_, on, _)| *on == node).flat_map(|(_, _, table)| table.clone()).collect()
     }
 
     /// The node that an action runs on: the first operator that is up, of these or of all.

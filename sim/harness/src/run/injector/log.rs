@@ -136,17 +136,14 @@ fn summarize(rule: &Rule) -> String {
         },
         (_, injected) => format!("{name} happened {}", times(injected)),
     };
-    let mut add = |reason: String| {
-        text += &format!(", {reason}");
-    };
     if let Some(during) = rule.rule.during.as_ref().filter(|_| rule.outside > 0) {
-        add(format!("skipped {}: `{}` was not active", times(rule.outside), during.get_ref()));
+        text += &format!(", skipped {}: `{}` was not active", times(rule.outside), during.get_ref());
     }
     for (why, count) in &rule.skipped {
-        add(format!("skipped {}: {why}", times(*count)));
+        text += &format!(", skipped {}: {why}", times(*count));
     }
     if rule.idle > 0 {
-        add(format!("{} without effect: {}", times(rule.idle), rule.idle_means));
+        text += &format!(", {} without effect: {}", times(rule.idle), rule.idle_means);
     }
     text
 }

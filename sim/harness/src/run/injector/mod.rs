@@ -17,7 +17,6 @@ mod targets;
 mod triggers;
 
 use std::cell::{Cell, RefCell};
-use std::cmp::Reverse;
 use std::rc::Rc;
 
 use agenda::{Due, State};
@@ -35,10 +34,7 @@ use crate::run::snapshots;
 use crate::scenario::Plan;
 use crate::scenario::max_down::MaxDown;
 use crate::scenario::roster::Roster;
-use crate::system::{Instance, NamedSelector, NodeSpec, Protected, faults};
-
-/// Returns the sets of nodes in each of which one must survive.
-type Protections = Rc<dyn Fn() -> Protected>;
+use crate::system::{Instance, NamedSelector, NodeSpec, Protections, faults};
 
 /// The delay before a supervisor restarts a process: systemd's default `RestartSec`.
 const SUPERVISOR_NS: u64 = 100_000_000;
@@ -230,22 +226,15 @@ impl Injector {
     /// Performs all due entries of the agenda.
     fn run_due(&self, now: u64) {
         loop {
-            let due = {
-                let mut state = self.state.borrow_mut();
-                match state.agenda.peek() {
-                    Some(Reverse((at, _))) if *at <= now => state.agenda.pop().map(|due| due.0.1),
-                    _ => None,
-                }
-            };
+            let Some(due) = self.state.borrow_mut().pop_due(now) else { return };
             match due {
-                None => return,
-                Some(Due::Undo { id }) => self.undo(id),
+                Due::Undo { id } => self.undo(id),
                 // A node that a fault holds down boots at the end of that fault.
-                Some(Due::Restart { node }) if self.is_held_down(node) => {}
-                Some(Due::Restart { node }) => world::boot(node),
-                Some(Due::Step { firing }) => self.step(firing, Point::BetweenSteps),
-                Some(Due::Over { firing }) => self.end(firing),
-                Some(Due::Fire { rule, about, .. }) => {
+                Due::Restart { node } if self.is_held_down(node) => {}
+                Due::Restart { node } => world::boot(node),
+                Due::Step { firing } => self.step(firing, Point::BetweenSteps),
+                Due::Over { firing } => self.end(firing),
+                Due::Fire { rule, about, .. } => {
                     if self.is_unfired(rule) && self.is_due(rule) {
                         self.fire(rule, Point::BetweenSteps, about);
                     }
@@ -273,7 +262,7 @@ impl Injector {
         let mut state = self.state.borrow_mut();
         let rule = &state.rules[index];
         if let Some(later) = rule.again(rule.times_due)
-            && rule.fired < rule.times()
+            && rule.may_fire()
             && state.in_main
         {
             state.schedule(now + later, index, None);

@@ -69,7 +69,9 @@ impl Injector {
         }
         let (injector, is_watching) = (Rc::downgrade(self), !watching.is_empty());
         let listener = move |node: NodeId, occurrence: Occurrence<'_>| {
-            injector.upgrade().inspect(|injector| injector.occurred(&watching, node, occurrence));
+            if let Some(injector) = injector.upgrade() {
+                injector.occurred(&watching, node, occurrence);
+            }
         };
         world::listen_to_occurrences(all, is_watching.then(|| Rc::new(listener) as OccurrenceListener));
     }
@@ -111,7 +113,7 @@ impl Injector {
 impl Rule {
     /// Returns whether the occurrence is one that the rule waits for, wherever it happens.
     fn note_occurrence(&mut self, occurrence: Occurrence<'_>, found: Match, now: u64) -> bool {
-        if self.fired >= self.times() || now < self.armed_from {
+        if !self.may_fire() || now < self.armed_from {
             return false;
         }
         let (when, matcher) = (self.rule.when.as_ref().expect("the rule has a trigger").get_ref(), &mut self.matcher);
@@ -141,7 +143,7 @@ impl Rule {
 
     /// The trigger that finds the latest match again, if it is armed at the beginning of this nanosecond.
     fn narrowed_to(&self, occurrence: Occurrence<'_>, found: Match) -> Table {
-        let when = self.rule.when.as_ref().expect("the rule has a trigger").get_ref();
+        let when = self.when();
         let mut narrowed = Table::try_from(When { nth: None, node: None, peer: None, group: None, ..when.clone() })
             .expect("what was read from TOML can be written as TOML");
         let name = found.message_type.map(MessageType::name);

@@ -12,13 +12,14 @@ use twox_hash::XxHash3_64;
 
 use super::occurrences::Matcher;
 use crate::scenario::plan::{Action, Every, FOREVER_NS, FaultRule, What};
+use crate::scenario::when::When;
 
 /// The index of each draw of a rule. Targets and nemeses use the slots from `TARGETS` on.
-pub(super) mod slot {
-    pub(crate) const EVERY: u64 = 0;
-    pub(crate) const LASTS: u64 = 1;
-    pub(crate) const ACTION: u64 = 2;
-    pub(crate) const TARGETS: u64 = 3;
+mod slot {
+    pub(super) const EVERY: u64 = 0;
+    pub(super) const LASTS: u64 = 1;
+    pub(super) const ACTION: u64 = 2;
+    pub(super) const TARGETS: u64 = 3;
 }
 
 /// The time of a trigger that is not armed.
@@ -87,29 +88,41 @@ impl Rule {
         rules.iter().enumerate().map(one).collect()
     }
 
-    pub(crate) fn draw(&self, slot: u64, i: u64) -> Draw {
-        self.key.draw(slot, i)
+    /// The draws for the targets and the nemesis of the i-th occurrence.
+    pub(super) fn target_draws(&self, i: u64) -> impl FnMut() -> Draw + use<> {
+        let (key, mut next) = (self.key, slot::TARGETS);
+        move || {
+            next += 1;
+            key.draw(next, i)
+        }
+    }
+
+    /// The `when` of a rule that has one.
+    pub(super) fn when(&self) -> &When {
+        self.rule.when.as_ref().expect("the rule has a trigger").get_ref()
+    }
+
+    /// Whether the fault may happen once more. One that the budget refuses or that matches no node does not count.
+    pub(super) fn may_fire(&self) -> bool {
+        self.fired < self.times()
     }
 
     fn span(&self, every: &Every, slot: u64, i: u64) -> u64 {
         match every {
             Every::Fixed(time) => time.nanos(),
-            Every::Drawn { draw: (low, high) } => self.draw(slot, i).between(low.nanos(), high.nanos()),
+            Every::Drawn { draw: (low, high) } => self.key.draw(slot, i).between(low.nanos(), high.nanos()),
             Every::Forever => FOREVER_NS,
         }
     }
 
     /// The first due time of a timed rule, from the beginning of the main phase.
     pub(crate) fn first(&self) -> Option<u64> {
-        let delay = self.rule.delay.nanos();
-        if self.rule.when.is_some() {
-            None
-        } else if let Some(at) = &self.rule.at {
-            Some(at.get_ref().nanos().saturating_add(delay))
-        } else {
-            let every = self.rule.every.as_ref()?;
-            Some(self.span(every.get_ref(), slot::EVERY, 0).saturating_add(delay))
-        }
+        let due = match (&self.rule.when, &self.rule.at, &self.rule.every) {
+            (None, Some(at), _) => at.get_ref().nanos(),
+            (None, None, Some(every)) => self.span(every.get_ref(), slot::EVERY, 0),
+            _ => return None,
+        };
+        Some(due.saturating_add(self.rule.delay.nanos()))
     }
 
     /// The interval of an `every` after its i-th occurrence.
@@ -131,12 +144,12 @@ impl Rule {
 
     /// Whether `when` now counts its matches with messages of this type, or with anything else.
     pub(super) fn is_armed(&mut self, message_type: Option<MessageType>, now: u64) -> bool {
-        self.fired < self.times() && now >= self.armed_from && now >= self.arming(message_type).from
+        self.may_fire() && now >= self.armed_from && now >= self.arming(message_type).from
     }
 
     /// Counts a match of an armed `when`, and returns whether the rule fires at it.
     pub(super) fn count_match(&mut self, message_type: Option<MessageType>, now: u64) -> bool {
-        let nth = self.rule.when.as_ref().and_then(|when| when.get_ref().nth).unwrap_or(1);
+        let nth = self.when().nth.unwrap_or(1);
         let arming = *self.arming(message_type);
         let (is_due, number) = (arming.matches + 1 >= nth, arming.number + 1);
         let next_from = match self.interval(message_type, number) {
@@ -179,7 +192,7 @@ impl Rule {
             Action::Always(what) => what,
             Action::OneOf(choices) => {
                 let total = choices.iter().map(|choice| choice.weight).sum();
-                let mut at = self.draw(slot::ACTION, i).below(total);
+                let mut at = self.key.draw(slot::ACTION, i).below(total);
                 for choice in choices {
                     if at < choice.weight {
                         return &choice.what;
@@ -191,7 +204,7 @@ impl Rule {
         }
     }
 
-    /// How often the fault may happen. A fault that the budget refuses or that matches no node does not count.
+    /// How often the fault may happen.
     pub(crate) fn times(&self) -> u64 {
         self.rule.times.unwrap_or(if self.rule.every.is_some() { u64::MAX } else { 1 })
     }

@@ -7,9 +7,8 @@ use seedbed_core::fault::nemesis::shuffled;
 use seedbed_core::fault::{Fault, MessageFault};
 use seedbed_core::world::{self, World, guarded};
 
-use super::rule::slot;
 use super::{Injector, id};
-use crate::scenario::target::{Count, Target, Targets, ZONES};
+use crate::scenario::target::{Count, Target, Targets};
 
 /// A source of draws.
 type Draws<'a> = &'a mut dyn FnMut() -> Draw;
@@ -23,12 +22,7 @@ impl Injector {
         i: u64,
         about: Option<NodeId>,
     ) -> Result<Fault<Vec<NodeId>>, String> {
-        let key = self.state.borrow().rules[index].key;
-        let mut next = slot::TARGETS;
-        let mut draw = || {
-            next += 1;
-            key.draw(next, i)
-        };
+        let mut draw = self.state.borrow().rules[index].target_draws(i);
         let mut taken: Vec<NodeId> = Vec::new();
         let partition = matches!(fault, Fault::Partition { .. });
         let ring = matches!(fault, Fault::Ring(_));
@@ -106,10 +100,12 @@ impl Injector {
             Target::And(terms) => {
                 let mut terms = terms.iter().map(|term| self.resolve_one(term, taken, about, draw));
                 let mut nodes = terms.next().unwrap_or_default();
-                terms.for_each(|term| nodes.retain(|node| term.contains(node)));
+                for term in terms {
+                    nodes.retain(|node| term.contains(node));
+                }
                 nodes
             }
-            Target::Random { count, of } if **of == Target::Name(ZONES.to_owned()) => {
+            Target::Random { count, of } if of.is_zones() => {
                 let zones: Vec<u16> = self.roster.zones().into_iter().collect();
                 let picked = pick(zones, *count, draw).into_iter();
                 let mut nodes: Vec<NodeId> = picked.flat_map(|zone| self.roster.in_zone(zone)).map(id).collect();
@@ -141,12 +137,13 @@ fn pick<T>(mut pool: Vec<T>, count: Count, draw: Draws<'_>) -> Vec<T> {
 /// Restricts a fault to the nodes that it can affect. A dead process cannot be killed or paused, a node that is off
 /// cannot lose power, and an empty disk cannot rot.
 pub(super) fn hits(fault: Fault<Vec<NodeId>>) -> Result<Fault<Vec<NodeId>>, String> {
-    let down: std::cell::RefCell<Set<NodeId>> = std::cell::RefCell::default();
+    // Only the faults with one list of nodes are restricted.
+    let named: Set<NodeId> = match fault.targets()[..] {
+        [nodes] => nodes.iter().copied().collect(),
+        _ => Set::new(),
+    };
     let only = |nodes: Vec<NodeId>, can_hit: fn(&World, NodeId) -> bool| -> Vec<NodeId> {
-        let (hit, missed): (Vec<NodeId>, Vec<NodeId>) =
-            world::with(|world| nodes.into_iter().partition(|&node| can_hit(world, node)));
-        down.borrow_mut().extend(missed);
-        hit
+        world::with(|world| nodes.into_iter().filter(|&node| can_hit(world, node)).collect())
     };
     let up = |nodes| only(nodes, |world, node| world.kernel.is_up(node));
     let powered = |nodes| only(nodes, World::has_power);
@@ -181,7 +178,7 @@ pub(super) fn hits(fault: Fault<Vec<NodeId>>) -> Result<Fault<Vec<NodeId>>, Stri
         let lacking = |text| format!("no process had `{text}` in its command line");
         return Err(matching.as_ref().map_or("no program was running".to_owned(), lacking));
     }
-    let names: Vec<String> = world::with(|world| down.borrow().iter().map(|&node| world.name_of(node)).collect());
+    let names: Vec<String> = named.into_iter().map(NodeId::name).collect();
     Err(match &names[..] {
         [one] => format!("{one} was down"),
         many => format!("{} were down", many.join(", ")),

@@ -79,17 +79,15 @@ impl Injector {
         {
             let state = self.state.borrow();
             let rule = &state.rules[index];
-            if !state.in_main || rule.fired >= rule.times() {
+            if !state.in_main || !rule.may_fire() {
                 return;
             }
-            let wanted = &rule.rule.when.as_ref().expect("the rule has a trigger").get_ref().fields;
+            let wanted = &rule.when().fields;
             if let Some((kind, event)) = event.filter(|_| !wanted.is_empty()) {
                 let fields = event.fields();
-                let is_node = |name| kind.is_some_and(|kind| kind.has_node(name));
-                if !wanted
-                    .iter()
-                    .all(|(name, wanted)| fields.get(name).is_some_and(|it| same(it, wanted, is_node(name))))
-                {
+                let is_node = |name: &String| kind.is_some_and(|kind| kind.has_node(name));
+                let has_field = |(name, wanted)| fields.get(name).is_some_and(|it| same(it, wanted, is_node(name)));
+                if !wanted.iter().all(has_field) {
                     return;
                 }
             }
@@ -121,7 +119,7 @@ impl Injector {
         }
         let is_wanted = {
             let state = self.state.borrow();
-            let when = state.rules[index].rule.when.as_ref().expect("the rule has a trigger").get_ref();
+            let when = state.rules[index].when();
             let is_among = |nodes: &Option<Targets>, node: Option<NodeId>| match (nodes, node) {
                 (Some(nodes), Some(node)) => self.resolve(nodes, &[], None, &mut || Draw(0)).contains(&node),
                 _ => true,
@@ -153,18 +151,10 @@ impl Injector {
     /// Fires the exact faults of this observation. If its time differs, the file or the code has changed, and the fault
     /// fires at its recorded time instead: see [`Injector::is_unfired`].
     fn fire_exact(&self, moment: &Moment) {
+        let is_due = |exact: &Exact| (exact.poll, exact.observation) == (moment.poll, moment.observation);
         loop {
-            let (exact, rule) = {
-                let mut state = self.state.borrow_mut();
-                let is_due = |exact: &Exact| (exact.poll, exact.observation) == (moment.poll, moment.observation);
-                match state.exact_faults.pop_if(|(exact, _)| is_due(exact)) {
-                    Some(due) => due,
-                    None => {
-                        state.await_exact_fault();
-                        return;
-                    }
-                }
-            };
+            let due = self.state.borrow_mut().exact_faults.pop_if(|(exact, _)| is_due(exact));
+            let Some((exact, rule)) = due else { return self.state.borrow_mut().await_exact_fault() };
             if exact.ns == moment.at_ns {
                 self.fire(rule, Point::Observation(moment), None);
             }
@@ -205,15 +195,13 @@ impl Injector {
             return;
         }
         let name = state.rules[index].name.clone();
-        let waiting: Vec<(usize, u64)> = (0..state.rules.len())
-            .filter(|&i| state.rules[i].rule.after.as_ref().is_some_and(|after| *after.get_ref() == name))
-            .map(|i| (i, now + state.rules[i].rule.delay.nanos()))
-            .collect();
-        for (i, at) in waiting {
-            match state.rules[i].rule.when {
-                Some(_) => state.rules[i].arm(now),
-                None => state.schedule(at, i, None),
+        for i in 0..state.rules.len() {
+            let rule = &mut state.rules[i];
+            if rule.rule.after.as_ref().is_none_or(|after| *after.get_ref() != name) {
+                continue;
             }
+            let at = now + rule.rule.delay.nanos();
+            if rule.rule.when.is_some() { rule.arm(now) } else { state.schedule(at, i, None) }
         }
     }
 }
