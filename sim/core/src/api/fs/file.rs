@@ -10,7 +10,9 @@ use super::{on_disk, request};
 use crate::api::time::wall_clock;
 use crate::base::NodeId;
 use crate::base::seed::{GOLDEN_RATIO, fold};
-use crate::devices::disk::{Attributes, Content, Entry, Handle, Inode, Metadata, SyncKind, Synced, WriteStamp, error};
+use crate::devices::disk::{
+    Attributes, Content, Entry, Handle, Inode, Metadata, SyncKind, Synced, WriteStamp, os_error,
+};
 use crate::trace::digest::hash_bytes;
 use crate::world::{Mutation, World};
 
@@ -86,7 +88,7 @@ impl File {
     async fn with<R>(&self, op: impl FnOnce(&mut World, &Inode) -> io::Result<R>) -> io::Result<R> {
         on_disk(|world| {
             if self.owner != (world.kernel.current.node, world.kernel.current.incarnation) {
-                return Err(error::bad_handle());
+                return Err(os_error(libc::EBADF));
             }
             if self.inode.content.borrow().evict_at.is_some_and(|due| due <= world.kernel.now) {
                 self.evict_now(world);
@@ -270,7 +272,7 @@ impl File {
                 format!("{}: {} bytes at {offset}", self.path, data.len())
             });
             match failed {
-                Some(_) => Err(error::io()),
+                Some(_) => Err(os_error(libc::EIO)),
                 None => written.map(|n| (offset, n)),
             }
         })
@@ -405,7 +407,7 @@ impl File {
                 world.effects.sync_errors += 1;
                 world.record_disk_fault("sync reported the failure of another handle", &self.path);
             }
-            Err(error::io())
+            Err(os_error(libc::EIO))
         })
         .await
     }

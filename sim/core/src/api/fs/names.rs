@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::{File, on_disk, request};
 use crate::api::time::wall_clock;
-use crate::devices::disk::{Attributes, Caller, Dentry, DirNo, Disk, Follow, Metadata, Rename, Synced, error, path};
+use crate::devices::disk::{Attributes, Caller, Dentry, DirNo, Disk, Follow, Metadata, Rename, Synced, os_error, path};
 use crate::trace::digest::hash_bytes;
 use crate::world::{Mutation, World};
 
@@ -121,7 +121,7 @@ pub async fn sync_dir(dir: Option<DirNo>, path: &str) -> io::Result<()> {
             Synced::Done(_) if world.mutates(Mutation::DirSyncDoesNothing) => (0, Ok(())),
             // Directories have no sectors that could be misdirected.
             Synced::Done(_) => (1 + world.disk().sync_dir(dir, since), Ok(())),
-            Synced::Failed(..) => (0, Err(error::io())),
+            Synced::Failed(..) => (0, Err(os_error(libc::EIO))),
             Synced::Lied => (0, Ok(())),
         };
         world.record_disk_op("sync_dir", hash_bytes(path.as_bytes()), what, || path.to_owned());

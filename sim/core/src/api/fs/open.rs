@@ -6,7 +6,7 @@ use std::path::Path;
 use libc::{R_OK, W_OK};
 
 use super::{File, names, on_disk};
-use crate::devices::disk::{Attributes, Dentry, Follow, error};
+use crate::devices::disk::{Attributes, Dentry, Follow, os_error};
 use crate::trace::digest::hash_bytes;
 use crate::world::World;
 
@@ -22,16 +22,16 @@ pub(super) struct Access {
 
 impl Access {
     pub(super) fn may_read(self) -> io::Result<()> {
-        if self.read { Ok(()) } else { Err(error::bad_handle()) }
+        if self.read { Ok(()) } else { Err(os_error(libc::EBADF)) }
     }
 
     pub(super) fn may_write(self) -> io::Result<()> {
-        if self.write { Ok(()) } else { Err(error::bad_handle()) }
+        if self.write { Ok(()) } else { Err(os_error(libc::EBADF)) }
     }
 
     /// ftruncate(2) fails with EINVAL instead of EBADF.
     pub(super) fn may_truncate(self) -> io::Result<()> {
-        if self.write { Ok(()) } else { Err(error::invalid()) }
+        if self.write { Ok(()) } else { Err(os_error(libc::EINVAL)) }
     }
 }
 
@@ -89,7 +89,7 @@ impl OpenOptions {
     /// if the options contradict each other.
     pub async fn open(self, path: impl AsRef<Path>) -> io::Result<File> {
         if !self.write && (!self.read || self.truncate || self.create || self.create_new) {
-            return Err(error::invalid());
+            return Err(os_error(libc::EINVAL));
         }
         self.open_at(&names::find(path, self.follow(true)).await?, FILE_MODE).await
     }
@@ -112,16 +112,16 @@ impl OpenOptions {
             let (disk, creates) = (world.disk(), self.create || self.create_new);
             disk.check_readable()?;
             if creates && at.is_name() && at.has_slash() {
-                return Err(error::is_a_directory());
+                return Err(os_error(libc::EISDIR));
             }
             let (inode, is_new) = match at.entry()? {
-                Some(_) if self.create_new => return Err(error::already_exists()),
+                Some(_) if self.create_new => return Err(os_error(libc::EEXIST)),
                 None if creates => (disk.create(at, mode)?, true),
                 _ => (at.file()?.clone(), false),
             };
             let wanted = if self.read { R_OK } else { 0 } | if self.write || self.truncate { W_OK } else { 0 };
             if inode.target.is_some() && wanted != 0 {
-                return Err(error::too_many_links());
+                return Err(os_error(libc::ELOOP));
             }
             if !is_new {
                 let stamp = if wanted & W_OK != 0 { Some(disk.begin_change()?) } else { None };

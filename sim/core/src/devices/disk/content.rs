@@ -13,9 +13,9 @@ use std::io;
 use std::ops::Range;
 use std::rc::Rc;
 
-use super::error;
 use super::lengths::{LengthAt, Lengths};
 use super::model::Behaviour;
+use super::os_error;
 use super::pages::{PAGE, Pages};
 use super::sector::{self, Block, SECTOR};
 use super::shadow::{Shadow, Version, WriteStamp};
@@ -120,10 +120,10 @@ impl Content {
         let from = offset.min(self.len()) as usize;
         let n = self.readable(buf.len(), offset);
         if n > 0 && !self.damage.is_empty() && self.is_bad(offset / SECTOR as u64, sector::count(offset + n as u64)) {
-            return Err(error::io());
+            return Err(os_error(libc::EIO));
         }
         if n > 0 && self.unreadable.range(sector::of_pages(offset..offset + n as u64)).next().is_some() {
-            return Err(error::io());
+            return Err(os_error(libc::EIO));
         }
         self.bytes.read(from, &mut buf[..n]);
         Ok(n)
@@ -143,8 +143,10 @@ impl Content {
             return Ok(0);
         }
         let old = self.len();
-        let wanted =
-            offset.checked_add(data.len() as u64).filter(|&end| end <= MAX_FILE_SIZE).ok_or_else(error::too_large)?;
+        let wanted = offset
+            .checked_add(data.len() as u64)
+            .filter(|&end| end <= MAX_FILE_SIZE)
+            .ok_or_else(|| os_error(libc::EFBIG))?;
         let end = self.end_before_bad_sector(offset, wanted, old)?;
         let end = self.end_of_space(offset, end, stamp.draw)?;
         self.extents.allocate(sector::of(offset..end), Extent::Written);
@@ -183,9 +185,9 @@ impl Content {
     pub(crate) fn store(&mut self, page: &[u8], offset: u64, stamp: WriteStamp) -> io::Result<()> {
         let may_need_folio = self.extents.space.model.does(Behaviour::FullFailsStoreNearHole, stamp.draw);
         if may_need_folio && !page.is_empty() && self.cannot_fill_folio(offset) {
-            return Err(error::no_space());
+            return Err(os_error(libc::ENOSPC));
         }
-        if self.write(page, offset, stamp)? < page.len() { Err(error::no_space()) } else { Ok(()) }
+        if self.write(page, offset, stamp)? < page.len() { Err(os_error(libc::ENOSPC)) } else { Ok(()) }
     }
 
     /// Whether there is no space for the holes around a clean page. The first store to a folio of the page cache
@@ -210,10 +212,10 @@ impl Content {
         let starts_inside = offset > sector::start(first) && sector::start(first) < old;
         let ends_inside = end < sector::start(last + 1).min(old);
         if starts_inside && self.is_bad(first, first + 1) {
-            return Err(error::io());
+            return Err(os_error(libc::EIO));
         }
         match ends_inside && self.is_bad(last, last + 1) {
-            true if sector::start(last) <= offset => Err(error::io()),
+            true if sector::start(last) <= offset => Err(os_error(libc::EIO)),
             true => Ok(sector::start(last)),
             false => Ok(end),
         }
@@ -233,7 +235,7 @@ impl Content {
         let fails = fits <= offset
             || fits < end && space.model.does(Behaviour::FullFailsWholeWrite, draw)
             || space.model.does(Behaviour::FullFailsOverwrite, draw) && copies();
-        if fails { Err(error::no_space()) } else { Ok(fits) }
+        if fails { Err(os_error(libc::ENOSPC)) } else { Ok(fits) }
     }
 
     /// Makes the sectors that a failed sync dropped dirty again.
@@ -248,8 +250,8 @@ impl Content {
     pub(crate) fn set_len(&mut self, len: u64, stamp: WriteStamp) -> io::Result<()> {
         let old = self.len();
         match len.cmp(&old) {
-            Ordering::Greater if len > MAX_FILE_SIZE => return Err(error::too_large()),
-            Ordering::Greater if self.cannot_copy_last_page(stamp.draw) => return Err(error::no_space()),
+            Ordering::Greater if len > MAX_FILE_SIZE => return Err(os_error(libc::EFBIG)),
+            Ordering::Greater if self.cannot_copy_last_page(stamp.draw) => return Err(os_error(libc::ENOSPC)),
             Ordering::Greater => self.regrow(old, len, stamp),
             Ordering::Less => self.truncate(len, stamp)?,
             Ordering::Equal => return Ok(()),
@@ -268,11 +270,11 @@ impl Content {
     /// Reserves the holes of a range, as fallocate(2) does.
     pub(crate) fn allocate(&mut self, range: Range<u64>, keep_size: bool, stamp: WriteStamp) -> io::Result<()> {
         if range.end > MAX_FILE_SIZE {
-            return Err(error::too_large());
+            return Err(os_error(libc::EFBIG));
         }
         let sectors = sector::of(range.clone());
         if self.extents.fitting(sectors.clone()) < sectors.end {
-            return Err(error::no_space());
+            return Err(os_error(libc::ENOSPC));
         }
         if keep_size {
             self.extents.reserved_end = self.extents.reserved_end.max(sectors.end);
@@ -338,7 +340,7 @@ impl Content {
     fn truncate(&mut self, len: u64, stamp: WriteStamp) -> io::Result<()> {
         let (tail, cut) = (len / SECTOR as u64, sector::of_pages(0..len).end);
         if sector::start(tail) < len && self.is_bad(tail, tail + 1) {
-            return Err(error::io());
+            return Err(os_error(libc::EIO));
         }
         // The rest of the last page is zeroed, and may be written back before the length.
         for sector in self.extents.written(tail..cut) {

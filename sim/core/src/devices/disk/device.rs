@@ -12,8 +12,8 @@ use std::io;
 use std::task::Waker;
 
 use super::config::{DiskConfig, DiskPatch};
-use super::error;
 use super::model::Behaviour;
+use super::os_error;
 use crate::base::seed::{Draw, Key, Probability};
 use crate::base::{Iops, Rate};
 
@@ -250,7 +250,7 @@ impl Device {
     /// The outcome of a read. A draw selects a bit to flip.
     pub(crate) fn end_read(&self, number: u64) -> io::Result<Option<Draw>> {
         if self.happens(number, slot::ERROR, self.read_error) {
-            return Err(error::io());
+            return Err(os_error(libc::EIO));
         }
         Ok(self.happens(number, slot::CORRUPT, self.corrupt_read).then(|| self.key.draw(number, slot::BIT)))
     }

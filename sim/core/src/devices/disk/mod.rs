@@ -15,7 +15,6 @@ mod crash;
 mod damage;
 mod device;
 mod draws;
-pub(crate) mod error;
 mod fork;
 mod inode;
 mod lengths;
@@ -116,6 +115,11 @@ struct Outcome {
     counts: Counts,
 }
 
+/// The error that a real file system gives with this `errno`.
+pub(crate) fn os_error(errno: i32) -> io::Error {
+    io::Error::from_raw_os_error(errno)
+}
+
 /// Draws one of the clean sectors of all files, whose bytes a block that was never written can show after a crash.
 fn stale_block(inodes: &BTreeMap<u64, Rc<Inode>>, draw: Draw) -> Option<Block> {
     let contents = || inodes.values().map(|inode| inode.content.borrow());
@@ -171,7 +175,7 @@ impl Disk {
     #[inline]
     pub(crate) fn check_readable(&mut self) -> io::Result<()> {
         let fails = self.device.aborted.is_some() && self.refusal().raw_os_error() == Some(libc::EIO);
-        if fails { Err(error::io()) } else { Ok(()) }
+        if fails { Err(os_error(libc::EIO)) } else { Ok(()) }
     }
 
     /// What a sync answers if the file system has ended. It saves nothing then, even if it succeeds.
@@ -184,7 +188,7 @@ impl Disk {
     #[cold]
     fn refusal(&mut self) -> io::Error {
         let is_eio = self.device.aborted == Some(libc::EIO) || self.does(Behaviour::ReadOnlyFailsWithEio);
-        io::Error::from_raw_os_error(if is_eio { libc::EIO } else { libc::EROFS })
+        os_error(if is_eio { libc::EIO } else { libc::EROFS })
     }
 
     fn does(&mut self, behaviour: Behaviour) -> bool {

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use super::error;
+use super::os_error;
 
 /// `PATH_MAX` without its NUL, and `NAME_MAX`, as on Linux.
 const MAX_PATH_LEN: usize = 4095;
@@ -53,15 +53,15 @@ fn exceeds(path: &str, limit: usize) -> bool {
 
 /// The path as text.
 pub(crate) fn text<P: AsRef<Path>>(path: &P) -> io::Result<&str> {
-    path.as_ref().to_str().ok_or_else(error::invalid)
+    path.as_ref().to_str().ok_or_else(|| os_error(libc::EINVAL))
 }
 
 /// Checks a whole path, or the target of a symbolic link.
 pub(super) fn check(path: &str) -> io::Result<()> {
     if exceeds(path, MAX_PATH_LEN) {
-        return Err(error::name_too_long());
+        return Err(os_error(libc::ENAMETOOLONG));
     }
-    if path.contains('\0') { Err(error::invalid()) } else { Ok(()) }
+    if path.contains('\0') { Err(os_error(libc::EINVAL)) } else { Ok(()) }
 }
 
 /// The components of a path, without empty ones and `.`. They are short, so a loop is faster than `str::split`.
@@ -79,7 +79,7 @@ pub(super) fn parts(mut path: &str) -> impl Iterator<Item = &str> {
 }
 
 pub(crate) fn check_name(name: &str) -> io::Result<()> {
-    if exceeds(name, MAX_NAME_LEN) { Err(error::name_too_long()) } else { Ok(()) }
+    if exceeds(name, MAX_NAME_LEN) { Err(os_error(libc::ENAMETOOLONG)) } else { Ok(()) }
 }
 
 /// The normalized path, as in a crash image.

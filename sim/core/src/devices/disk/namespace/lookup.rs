@@ -8,7 +8,7 @@ use libc::{R_OK, W_OK, X_OK};
 
 use super::{Namespace, ROOT, below, directory};
 use crate::devices::disk::metadata::{Attributes, Metadata, S_IFDIR};
-use crate::devices::disk::{DirNo, Entry, Inode, error, path};
+use crate::devices::disk::{DirNo, Entry, Inode, os_error, path};
 
 /// Linux follows no more symbolic links in one path.
 const MAX_SYMLINKS: u32 = 40;
@@ -30,7 +30,7 @@ impl Caller {
             false if of.mode & 0o111 != 0 || of.file_type() == S_IFDIR => R_OK | W_OK | X_OK,
             false => R_OK | W_OK,
         };
-        if wanted & !granted == 0 { Ok(()) } else { Err(error::denied()) }
+        if wanted & !granted == 0 { Ok(()) } else { Err(os_error(libc::EACCES)) }
     }
 }
 
@@ -70,7 +70,11 @@ impl Dentry {
 
     /// Fails unless the walk has reached the last component.
     pub fn complete(self) -> io::Result<Dentry> {
-        if self.tail.bytes().all(|byte| byte == b'/') { Ok(self) } else { self.entry().and(Err(error::not_found())) }
+        if self.tail.bytes().all(|byte| byte == b'/') {
+            Ok(self)
+        } else {
+            self.entry().and(Err(os_error(libc::ENOENT)))
+        }
     }
 
     /// Whether it ends in a name that a call can create or remove, and not in `.`, `..` or the root.
@@ -89,19 +93,19 @@ impl Dentry {
 
     /// What the path names.
     pub fn found(&self) -> io::Result<&Entry> {
-        match self.entry()?.ok_or_else(error::not_found)? {
-            Entry::File(_) if self.has_slash() => Err(error::not_a_directory()),
+        match self.entry()?.ok_or_else(|| os_error(libc::ENOENT))? {
+            Entry::File(_) if self.has_slash() => Err(os_error(libc::ENOTDIR)),
             entry => Ok(entry),
         }
     }
 
     pub(crate) fn file(&self) -> io::Result<&Rc<Inode>> {
-        if let Entry::File(inode) = self.found()? { Ok(inode) } else { Err(error::is_a_directory()) }
+        if let Entry::File(inode) = self.found()? { Ok(inode) } else { Err(os_error(libc::EISDIR)) }
     }
 
     /// The directory that it names, or the error of a path that names none.
     pub fn directory(&self) -> io::Result<DirNo> {
-        directory(self.found()?).ok_or_else(error::not_a_directory)
+        directory(self.found()?).ok_or_else(|| os_error(libc::ENOTDIR))
     }
 
     /// The last component of its path.
@@ -121,7 +125,7 @@ impl Dentry {
 
     /// The target of the symbolic link that the path names.
     pub fn read_link(&self) -> io::Result<&str> {
-        self.found()?.target().ok_or_else(error::invalid)
+        self.found()?.target().ok_or_else(|| os_error(libc::EINVAL))
     }
 }
 
@@ -154,13 +158,13 @@ impl Namespace {
             let only_now = if tail.is_empty() { Follow::UnlessSlash } else { Follow::BeforeSlash };
             let follows = !next.is_empty() || follow == Follow::Always || follow == only_now;
             match (&entry, entry.as_ref().and_then(Entry::target).filter(|_| follows)) {
-                (_, Some(_)) if links == MAX_SYMLINKS => return Err(error::too_many_links()),
+                (_, Some(_)) if links == MAX_SYMLINKS => return Err(os_error(libc::ELOOP)),
                 (_, Some(target)) => {
                     expanded = [target, tail].concat();
                     (rest, links) = (&expanded, links + 1);
                 }
                 (Some(Entry::Dir(below)), _) if !next.is_empty() => (dir, rest) = (*below, next),
-                (Some(Entry::File(_)), _) if !next.is_empty() => return Err(error::not_a_directory()),
+                (Some(Entry::File(_)), _) if !next.is_empty() => return Err(os_error(libc::ENOTDIR)),
                 _ => return Ok(Dentry { path: path.into(), caller, dir, name: name.into(), entry, tail: tail.into() }),
             }
         }

@@ -9,7 +9,7 @@ use super::{Caller, Dentry, Dependencies, Directory, Follow, Namespace, ROOT, be
 use crate::devices::disk::changes::EntryUpdate;
 use crate::devices::disk::metadata::{Attributes, S_IFDIR, S_IFLNK, S_IFREG};
 use crate::devices::disk::model::Behaviour;
-use crate::devices::disk::{DirNo, Disk, Entry, Inode, error, path};
+use crate::devices::disk::{DirNo, Disk, Entry, Inode, os_error, path};
 
 /// The mode of a directory that native code creates.
 pub(crate) const DIRECTORY_MODE: u32 = 0o755;
@@ -36,16 +36,16 @@ impl Disk {
     fn begin_creation(&mut self, at: &Dentry, file_type: u32) -> io::Result<u64> {
         let is_dir = file_type == S_IFDIR;
         if at.entry()?.is_some() {
-            return Err(error::already_exists());
+            return Err(os_error(libc::EEXIST));
         }
         if at.has_slash() && !is_dir {
-            return Err(error::not_found());
+            return Err(os_error(libc::ENOENT));
         }
         let stamp = self.begin_change()?;
         self.namespace.may_change(at)?;
         let if_full = if is_dir { Behaviour::FullFailsMkdir } else { Behaviour::FullFailsCreate };
         let is_refused = self.space.free() == 0 && self.space.model.does(if_full, stamp.draw);
-        if is_refused { Err(error::no_space()) } else { Ok(stamp.seq) }
+        if is_refused { Err(os_error(libc::ENOSPC)) } else { Ok(stamp.seq) }
     }
 
     fn new_inode(&mut self, mode: u32, caller: Caller, target: Option<&str>) -> Rc<Inode> {
@@ -85,7 +85,7 @@ impl Disk {
     pub(crate) fn symlink(&mut self, target: &str, at: &Dentry) -> io::Result<()> {
         path::check(target)?;
         if target.is_empty() {
-            return Err(error::not_found());
+            return Err(os_error(libc::ENOENT));
         }
         self.create_inode(at, S_IFLNK | 0o777, Some(target))?;
         Ok(())
@@ -94,9 +94,9 @@ impl Disk {
     /// Gives a file one more name.
     pub(crate) fn link(&mut self, original: &Dentry, at: &Dentry) -> io::Result<()> {
         let (entry, seq) = (original.found()?, self.begin_creation(at, S_IFREG)?);
-        let Entry::File(inode) = entry else { return Err(error::not_permitted()) };
+        let Entry::File(inode) = entry else { return Err(os_error(libc::EPERM)) };
         if inode.links.get() == 0 && !inode.is_linkable.take() {
-            return Err(error::not_found());
+            return Err(os_error(libc::ENOENT));
         }
         self.namespace.add(at, entry, seq);
         Ok(())
@@ -142,7 +142,7 @@ impl Disk {
         inode.links.set(1);
         let mut content = inode.content.borrow_mut();
         if content.write(bytes, 0, stamp)? < bytes.len() {
-            return Err(error::no_space());
+            return Err(os_error(libc::ENOSPC));
         }
         content.begin_sync(self.stamp().seq, None);
         content.finish_sync();
@@ -168,7 +168,7 @@ impl Disk {
 
     pub(crate) fn remove_file(&mut self, at: &Dentry) -> io::Result<()> {
         if !at.is_name() {
-            return Err(error::is_a_directory());
+            return Err(os_error(libc::EISDIR));
         }
         let seq = self.begin_change()?.seq;
         at.found()?;
@@ -183,13 +183,13 @@ impl Disk {
 
     pub(crate) fn remove_dir(&mut self, at: &Dentry) -> io::Result<()> {
         match &*at.name {
-            "" => return Err(error::busy()),
-            "." => return Err(error::invalid()),
-            ".." => return Err(error::not_empty()),
+            "" => return Err(os_error(libc::EBUSY)),
+            "." => return Err(os_error(libc::EINVAL)),
+            ".." => return Err(os_error(libc::ENOTEMPTY)),
             _ => {}
         }
         let (seq, names) = (self.begin_change()?.seq, &mut self.namespace);
-        at.entry()?.ok_or_else(error::not_found)?;
+        at.entry()?.ok_or_else(|| os_error(libc::ENOENT))?;
         names.may_change(at)?;
         let emptied = names.before_removal(at.directory()?)?;
         names.change(seq, vec![at.set(None)], emptied);
@@ -201,9 +201,9 @@ impl Disk {
     pub(crate) fn rename(&mut self, from: &Dentry, to: &Dentry, how: Rename) -> io::Result<()> {
         if !from.is_name() || !to.is_name() {
             return Err(if from.is_name() && how == Rename::NoReplace {
-                error::already_exists()
+                os_error(libc::EEXIST)
             } else {
-                error::busy()
+                os_error(libc::EBUSY)
             });
         }
         // A move may be two changes, so it takes two sequence numbers.
@@ -273,7 +273,7 @@ impl Namespace {
     /// The changes that the removal of a directory depends on: entries that were moved out must not be lost with it.
     fn before_removal(&mut self, dir: DirNo) -> io::Result<Dependencies> {
         if !self.dirs[&dir].cached.is_empty() {
-            return Err(error::not_empty());
+            return Err(os_error(libc::ENOTEMPTY));
         }
         self.has_garbage = true;
         let mut others = self.reached(vec![ROOT], |dir| below(&dir.cached).collect());
@@ -309,17 +309,17 @@ impl Namespace {
         to: &'a Dentry,
         how: Rename,
     ) -> io::Result<(&'a Entry, Option<&'a Entry>)> {
-        let (entry, other) = (from.entry()?.ok_or_else(error::not_found)?, to.entry()?);
+        let (entry, other) = (from.entry()?.ok_or_else(|| os_error(libc::ENOENT))?, to.entry()?);
         let is_above = |entry: &Entry, at: &Dentry| self.ancestors(at.dir).any(|dir| Some(dir) == directory(entry));
         let ends_at_to = other.filter(|_| how == Rename::Exchange).unwrap_or(entry);
         match (how, other) {
-            (Rename::NoReplace, Some(_)) => Err(error::already_exists()),
-            (Rename::Exchange, None) => Err(error::not_found()),
-            _ if is_above(entry, to) => Err(error::invalid()),
-            (Rename::Exchange, Some(other)) if is_above(other, from) => Err(error::invalid()),
-            (_, Some(other)) if is_above(other, from) => Err(error::not_empty()),
-            _ if from.has_slash() && directory(entry).is_none() => Err(error::not_a_directory()),
-            _ if to.has_slash() && directory(ends_at_to).is_none() => Err(error::not_a_directory()),
+            (Rename::NoReplace, Some(_)) => Err(os_error(libc::EEXIST)),
+            (Rename::Exchange, None) => Err(os_error(libc::ENOENT)),
+            _ if is_above(entry, to) => Err(os_error(libc::EINVAL)),
+            (Rename::Exchange, Some(other)) if is_above(other, from) => Err(os_error(libc::EINVAL)),
+            (_, Some(other)) if is_above(other, from) => Err(os_error(libc::ENOTEMPTY)),
+            _ if from.has_slash() && directory(entry).is_none() => Err(os_error(libc::ENOTDIR)),
+            _ if to.has_slash() && directory(ends_at_to).is_none() => Err(os_error(libc::ENOTDIR)),
             _ => Ok((entry, other)),
         }
     }
@@ -334,8 +334,8 @@ impl Namespace {
         self.may_change(from)?;
         self.may_change(to)?;
         match (entry, other.filter(|_| returning.is_none())) {
-            (Entry::Dir(_), Some(Entry::File(_))) => return Err(error::not_a_directory()),
-            (Entry::File(_), Some(Entry::Dir(_))) => return Err(error::is_a_directory()),
+            (Entry::Dir(_), Some(Entry::File(_))) => return Err(os_error(libc::ENOTDIR)),
+            (Entry::File(_), Some(Entry::Dir(_))) => return Err(os_error(libc::EISDIR)),
             _ => {}
         }
         // A directory that gets another parent changes its `..`.
