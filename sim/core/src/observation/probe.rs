@@ -79,14 +79,16 @@ struct Buggify {
 }
 
 impl Probes {
-    pub(crate) fn new() -> Probes {
+    /// The probes of a run in which the planted bugs with these names are on.
+    pub(crate) fn new(planted: &[String]) -> Probes {
+        let is_on = |probe: &Probe| probe.kind == ProbeKind::Planted && planted.iter().any(|name| name == probe.name);
         Probes {
             catalogue: &PROBES,
             events: vec![0; EVENTS.len()],
             named_events: Counters::new(),
             of_programs: Assertions::default(),
             hits: vec![0; PROBES.len()],
-            planted: vec![false; PROBES.len()],
+            planted: PROBES.iter().map(is_on).collect(),
             buggify: vec![Buggify { enabled: false, forced: 0, key: None, reached: 0 }; PROBES.len()],
             fires: Probability::new(BUGGIFY_FIRES),
         }
@@ -134,13 +136,6 @@ impl Probes {
         let Some(key) = point.key else { return false };
         point.reached += 1;
         key.draw(u64::from(node.0), point.reached).chance(self.fires)
-    }
-
-    /// Switches planted bugs on.
-    pub(crate) fn plant(&mut self, names: &[String]) {
-        for (probe, on) in PROBES.iter().zip(&mut self.planted) {
-            *on |= probe.kind == ProbeKind::Planted && names.iter().any(|name| name == probe.name);
-        }
     }
 
     /// Enables the named failpoints, or a random quarter. Returns the enabled names, sorted.

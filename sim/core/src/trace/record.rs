@@ -134,7 +134,6 @@ pub type Sink = Box<dyn FnMut(Record) + Send>;
 /// Passes the records of a run to a sink, after filtering them. Recording does not affect the digest.
 pub struct Recorder {
     kinds: u16,
-    until: u64,
     sink: Sink,
     payloads: bool,
     acks: bool,
@@ -157,7 +156,6 @@ impl Recorder {
         let happens = |kind: &Kind| !matches!(kind, Kind::Poll | Kind::Timer | Kind::Syscall | Kind::Preempt);
         let recorder = Recorder {
             kinds: 0,
-            until: u64::MAX,
             sink,
             payloads: false,
             acks: true,
@@ -171,12 +169,6 @@ impl Recorder {
     /// Records only these kinds.
     pub fn only(mut self, kinds: impl IntoIterator<Item = Kind>) -> Recorder {
         self.kinds = kinds.into_iter().fold(0, |mask, kind| mask | 1 << kind as u16);
-        self
-    }
-
-    /// Records nothing after `at_ns`.
-    pub fn until(mut self, at_ns: u64) -> Recorder {
-        self.until = at_ns;
         self
     }
 
@@ -237,11 +229,9 @@ impl Recorder {
     }
 
     pub(crate) fn write(&mut self, task: TaskId, mut record: Record) {
-        if record.at_ns <= self.until {
-            if let Some(causes) = &mut self.causes {
-                record.causes = causes.of(task, &record);
-            }
-            (self.sink)(record);
+        if let Some(causes) = &mut self.causes {
+            record.causes = causes.of(task, &record);
         }
+        (self.sink)(record);
     }
 }

@@ -21,10 +21,8 @@ impl Visit for Line {
     }
 
     fn record_str(&mut self, field: &Field, value: &str) {
-        let _ = match field.name() {
-            "message" => write!(self.0, "{value}"),
-            name => write!(self.0, " {name}={value}"),
-        };
+        // Without the quotes of `Debug`.
+        self.record_debug(field, &format_args!("{value}"));
     }
 }
 

@@ -242,7 +242,7 @@ impl World {
             transport: Transport::new(config.policy),
             interception: None,
             disks,
-            probes: Probes::new(),
+            probes: Probes::new(&config.planted),
             mutations: Mutations::new(config.seed, &config.planted),
             history: History::default(),
             listeners: Listeners::default(),
@@ -257,7 +257,6 @@ impl World {
         });
         world.kernel.configure(config.policy, config.cpu);
         world.kernel.livelock_polls = config.livelock_polls;
-        world.probes.plant(&config.planted);
         if let Some(recorder) = config.recorder {
             content::begin_descriptions();
             world.kernel.recorder = Some(Box::new(recorder));

@@ -23,11 +23,6 @@ const LATEST: u64 = 7_258_118_400;
 const MIDNIGHT: &str = "T00:00:00Z";
 
 impl Date {
-    /// Creates a date from a number of nanoseconds since the start of 1970.
-    pub fn from_nanos(nanos: i64) -> Date {
-        Date(nanos.max(0))
-    }
-
     /// Nanoseconds since the start of 1970.
     #[inline]
     pub fn nanos(self) -> i64 {
