@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use anstream::{AutoStream, ColorChoice};
 use anyhow::{Context, Result};
-use indicatif::ProgressBar;
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde::Serialize;
 
 use crate::base::escape;
@@ -41,6 +41,26 @@ const MIN_COLUMNS: usize = 40;
 
 fn columns_of(stream: impl AsFd) -> Option<usize> {
     terminal_size::terminal_size_of(stream).map(|(columns, _)| usize::from(columns.0).max(MIN_COLUMNS))
+}
+
+/// A progress bar on the screen. Dropping it removes the bar.
+pub(crate) struct ShownBar<'a> {
+    console: &'a Console,
+    bar: ProgressBar,
+}
+
+impl ShownBar<'_> {
+    pub(crate) fn update(&self, position: u64, message: impl Into<String>) {
+        self.bar.set_position(position);
+        self.bar.set_message(message.into());
+    }
+}
+
+impl Drop for ShownBar<'_> {
+    fn drop(&mut self) {
+        self.console.set_bar(None);
+        self.bar.finish_and_clear();
+    }
 }
 
 impl Console {
@@ -160,8 +180,18 @@ impl Console {
         let _ = self.beside_bar(|| write(&self.err, &fit(text, self.err_columns)));
     }
 
-    /// Shows a progress bar from now on, or none.
-    pub(crate) fn show(&self, bar: Option<ProgressBar>) {
+    /// Shows a progress bar, if the console is a terminal.
+    pub(crate) fn progress_bar(&self, length: u64) -> Option<ShownBar<'_>> {
+        if !self.is_live() {
+            return None;
+        }
+        let style = ProgressStyle::with_template("{bar:30.green} {wide_msg}").expect("a valid template");
+        let bar = ProgressBar::with_draw_target(Some(length), ProgressDrawTarget::stderr_with_hz(5)).with_style(style);
+        self.set_bar(Some(bar.clone()));
+        Some(ShownBar { console: self, bar })
+    }
+
+    fn set_bar(&self, bar: Option<ProgressBar>) {
         *self.bar.lock().unwrap_or_else(PoisonError::into_inner) = bar;
     }
 

@@ -2,11 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-
 use crate::base::observer::{Observer, Progress};
 use crate::base::text::count;
-use crate::commands::console::Console;
+use crate::commands::console::{Console, ShownBar};
 
 /// How often a line is written to a log.
 const LINE_EVERY: Duration = Duration::from_secs(5);
@@ -14,7 +12,7 @@ const LINE_EVERY: Duration = Duration::from_secs(5);
 /// The progress display of one search. Dropping it removes the bar from the screen.
 struct Bar<'a> {
     console: &'a Console,
-    bar: Option<ProgressBar>,
+    bar: Option<ShownBar<'a>>,
     last_line: Instant,
     made: u64,
     what: String,
@@ -26,11 +24,7 @@ impl Observer for Console {
     }
 
     fn search(&self, limit: u64) -> Box<dyn Progress + '_> {
-        let bar = self.is_live().then(|| {
-            let style = ProgressStyle::with_template("{bar:30.green} {wide_msg}").expect("a valid template");
-            ProgressBar::with_draw_target(Some(limit), ProgressDrawTarget::stderr_with_hz(5)).with_style(style)
-        });
-        self.show(bar.clone());
+        let bar = self.progress_bar(limit);
         Box::new(Bar { console: self, bar, last_line: Instant::now(), made: 0, what: String::new() })
     }
 }
@@ -51,20 +45,10 @@ impl Bar<'_> {
     fn show(&mut self) {
         let line = format!("{}, {}", count(self.made, "run"), self.what);
         if let Some(bar) = &self.bar {
-            bar.set_position(self.made);
-            bar.set_message(line);
+            bar.update(self.made, line);
         } else if self.last_line.elapsed() >= LINE_EVERY {
             self.last_line = Instant::now();
             self.console.say(&format!("{line}\n"));
-        }
-    }
-}
-
-impl Drop for Bar<'_> {
-    fn drop(&mut self) {
-        self.console.show(None);
-        if let Some(bar) = &self.bar {
-            bar.finish_and_clear();
         }
     }
 }

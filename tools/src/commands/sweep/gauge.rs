@@ -2,10 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-
 use crate::base::escape;
-use crate::commands::console::Console;
+use crate::commands::console::{Console, ShownBar};
 use crate::sweep::engine::listener::Gauge;
 
 /// The time until the first line of a log. The intervals then double, so that a short sweep writes few lines.
@@ -16,18 +14,14 @@ const MAX_INTERVAL: Duration = Duration::from_secs(60);
 /// A bar, or lines in a log. Dropping it removes the bar from the screen.
 pub(super) struct TerminalGauge<'a> {
     console: &'a Console,
-    bar: Option<ProgressBar>,
+    bar: Option<ShownBar<'a>>,
     last_line: Instant,
     interval: Duration,
 }
 
 impl<'a> TerminalGauge<'a> {
     pub(super) fn new(console: &'a Console, length: u64) -> TerminalGauge<'a> {
-        let bar = console.is_live().then(|| {
-            let style = ProgressStyle::with_template("{bar:30.green} {wide_msg}").expect("a valid template");
-            ProgressBar::with_draw_target(Some(length), ProgressDrawTarget::stderr_with_hz(5)).with_style(style)
-        });
-        console.show(bar.clone());
+        let bar = console.progress_bar(length);
         TerminalGauge { console, bar, last_line: Instant::now(), interval: FIRST_INTERVAL }
     }
 }
@@ -35,21 +29,11 @@ impl<'a> TerminalGauge<'a> {
 impl Gauge for TerminalGauge<'_> {
     fn show(&mut self, position: u64, label: &str, elapsed: Duration, line: &str) {
         if let Some(bar) = &self.bar {
-            bar.set_position(position);
-            bar.set_message(escape::for_file(label));
+            bar.update(position, escape::for_file(label));
         } else if self.last_line.elapsed() >= self.interval {
             self.interval = (self.interval * 2).min(MAX_INTERVAL);
             self.last_line = Instant::now();
             self.console.say(&format!("{:>4}s  {line}\n", elapsed.as_secs()));
-        }
-    }
-}
-
-impl Drop for TerminalGauge<'_> {
-    fn drop(&mut self) {
-        self.console.show(None);
-        if let Some(bar) = &self.bar {
-            bar.finish_and_clear();
         }
     }
 }
