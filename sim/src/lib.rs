@@ -28,6 +28,9 @@
 //!
 //! `dst new system NAME` generates a crate that already has this configuration.
 //!
+//! The default feature `programs` adds the module [`program`], on x86-64 Linux with glibc. A crate that has only native
+//! systems builds faster with `default-features = false`.
+//!
 //! # Overview
 //!
 //! **Code that runs on a node** uses these modules instead of tokio and std:
@@ -61,6 +64,7 @@
 //! | [`Scenario`], [`scenario`], [`validate`], [`timeline()`] | parse, validate and plan scenario files |
 //! | [`DynSystem`] | a type-erased system and its description |
 //! | [`run()`], [`RunOptions`], [`Report`], [`Failure`], [`FailureKind`], [`Counters`] | run a scenario with a seed |
+//! | [`host`] | the executables and other files that programs take from the host; code coverage |
 //! | [`trace`] | record the events of a run |
 //! | [`Reseed`], [`Mutation`], [`seed`] | vary a run, mutate its environment, derive random streams |
 //!
@@ -94,7 +98,9 @@
 //! Native code under test is ordinary async Rust. It uses `seedbed::time`, `seedbed::task`, `seedbed::net`,
 //! `seedbed::rpc`, `seedbed::fs`, `seedbed::rand`, `seedbed::sync`, [`select!`] and [`node_local!`] instead of tokio
 //! and std. `Instant::now`, `SystemTime::now` and the iteration order of `HashMap` are deterministic inside a run, but
-//! the two functions return the simulator's clock rather than the node's.
+//! the two functions return the simulator's clock rather than the node's. The order of a `HashMap` is
+//! not the same on x86-64 and on ARM, so a system that depends on it replays a seed only on the same architecture. The
+//! types of [`collections`] have the same order everywhere.
 //!
 //! A call that would reach the host (files, sockets, threads, child processes, or a sleep in real time) fails the run.
 //! The failure reports the call, its caller and what to use instead. The table in [`boundary`] lists which calls are
@@ -111,9 +117,9 @@
 //! | crate | contents |
 //! |---|---|
 //! | `seedbed-harness` | systems, scenarios, runs and their verdicts |
-//! | `seedbed-linux` | the system calls of unmodified programs |
+//! | `seedbed-linux`, `seedbed-loader` | the system calls of unmodified programs; their loader |
 //! | `seedbed-core` | the simulator: time, tasks, network, disks and faults |
-//! | `seedbed-check`, `seedbed-platform` | the history checkers; the program loader and other unsafe code |
+//! | `seedbed-check`, `seedbed-platform` | the history checkers; safe interfaces to the operating system |
 
 pub use ::check::models;
 /// Generates a test for each scenario in a directory: `seedbed::scenario_tests!("scenarios", MySystem, seeds = 10);`
@@ -186,17 +192,21 @@ pub use seedbed_core::driver::simulation::{ConfigError, Simulated, Simulation, S
 pub use seedbed_core::driver::{Injected, Sim};
 pub use seedbed_core::kernel::{CpuModel, ListedPreemption, Policy};
 pub use seedbed_core::observation::history::OpError;
+#[doc(inline)]
+pub use seedbed_core::programs as host;
 pub use seedbed_core::world::Mutation;
 pub use seedbed_core::{
     always, boundary, buggify, check, ensure, event, fault, node_local, observe, planted, reachable, select, sometimes,
     trace,
 };
 pub use seedbed_harness::{
-    Client, Cluster, DynSystem, Manifest, NoArgs, Outcome, Planned, Report, Reseed, RunError, RunOptions, Scenario,
-    Stream, System, is_mostly_vacuous, main_begins, metric, run, scenario, system, testing, timeline, validate,
+    Client, Cluster, DynSystem, Manifest, Measured, NoArgs, Outcome, Planned, ProgramsReport, Report, Reseed, RunError,
+    RunOptions, Scenario, Stream, System, is_mostly_vacuous, main_begins, metric, run, scenario, system, testing,
+    timeline, validate,
 };
 #[doc(hidden)]
 pub use seedbed_harness::{Snapshots, Usage};
+#[cfg(all(feature = "programs", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 pub use seedbed_linux::program;
 
 #[doc(hidden)]

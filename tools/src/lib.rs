@@ -54,6 +54,12 @@
 //! runs of a sweep in worker processes, which are copies of the current executable. [`run_from`] executes them in the
 //! calling process, because the caller's executable cannot act as a worker.
 //!
+//! # Features
+//!
+//! The default feature `programs` adds the built-in systems, `dst test` and `dst maelstrom`, with the loader and the
+//! model of Linux. A `dst` for native systems builds faster without it. It has no effect on hosts other than x86-64
+//! Linux with glibc.
+//!
 //! # Source layout
 //!
 //! Each directory imports only from lower layers, and its modules have no import cycles. A test enforces both rules.
@@ -70,6 +76,7 @@
 
 // `.clippy.toml` forbids these methods for code inside a run.
 #![allow(clippy::disallowed_methods, reason = "the tools run on the host's clock and files")]
+#![cfg_attr(not(programs), allow(dead_code, reason = "`dst test` and `dst maelstrom` are left out"))]
 mod analysis;
 mod base;
 mod catalog;

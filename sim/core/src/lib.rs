@@ -15,8 +15,13 @@
 //! | 4 | `api` | the modules that code on a node calls |
 //! | 3 | `world` | combines the layer below into the state of one run |
 //! | 2 | `kernel`, `devices`, `observation` | plain values: executor; network and disks; events, probes and history |
-//! | 1 | `trace` | digest and recorder |
+//! | 1 | `trace`, `programs` | digest and recorder; the interface to the layer that runs programs |
 //! | 0 | `base` | basic types |
+
+#![cfg_attr(
+    not(all(target_os = "linux", target_env = "gnu")),
+    allow(dead_code, reason = "only the interposed functions of glibc refuse calls")
+)]
 
 pub mod api;
 pub mod base;
@@ -27,6 +32,7 @@ pub mod driver;
 pub mod fault;
 pub mod kernel;
 pub mod observation;
+pub mod programs;
 pub mod trace;
 pub mod world;
 

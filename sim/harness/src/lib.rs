@@ -21,13 +21,14 @@ pub mod scenario;
 pub mod system;
 pub mod testing;
 
-pub use run::report::{Outcome, Report};
+pub use run::options::RunOptions;
+pub use run::report::{Measured, Outcome, ProgramsReport, Report};
 pub use run::reseed::{Reseed, Stream};
 #[doc(hidden)]
 pub use run::snapshots::{Snapshots, Usage};
 pub use run::timeline::{Planned, main_begins, timeline};
 pub use run::vacuous::is_mostly_vacuous;
-pub use run::{RunError, RunOptions, run, validate};
+pub use run::{RunError, run, validate};
 pub use scenario::parse::Scenario;
 pub use system::client::Client;
 pub use system::cluster::Cluster;

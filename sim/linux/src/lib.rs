@@ -1,7 +1,7 @@
 //! Linux's system calls on the clocks, the network and the disk of a simulated node, for unmodified programs.
 //!
-//! This crate is a part of `seedbed`, which re-exports [`program`]. It has no unsafe code: `seedbed-platform` loads the
-//! programs and switches to their threads.
+//! This crate is a part of `seedbed`, which re-exports [`program`]. It has no unsafe code: `seedbed-loader` loads the
+//! programs and switches to their threads. The crate is empty on hosts other than x86-64 Linux with glibc.
 //!
 //! # Layers
 //!
@@ -20,26 +20,17 @@
 //! | 1 | `host`, `time` | the files of the host and the calls that were declined; clocks and timers |
 //! | 0 | `abi` | Linux's constants and structures |
 
+#![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 #![forbid(unsafe_code)]
 
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod abi;
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod binfmt;
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod exec;
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod fd;
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod host;
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod monitor;
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod paths;
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod process;
 pub mod program;
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod syscalls;
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod time;

@@ -1,13 +1,14 @@
 //! The directories of each part of `seedbed`, and of the system `programs`, import downwards only, and unsafe code
-//! stays in its place.
+//! and signal handlers stay in their places. Native systems need none of the crates for programs.
 //!
-//! The table in the `lib.rs` or `mod.rs` of a part defines its layers. Cargo enforces the order of the crates.
+//! The table in the `lib.rs` or `mod.rs` of a part defines its layers. A crate can import only what its manifest lists.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
-const PARTS: [&str; 4] = ["platform", "core", "linux", "harness"];
+const PARTS: [&str; 4] = ["loader", "core", "linux", "harness"];
 
 /// The layer of each directory.
 type Layers = BTreeMap<String, u8>;
@@ -88,12 +89,47 @@ fn the_imports_of_the_system_for_programs_point_downwards() {
     assert_eq!(upward_below(&root_file, edit), [""; 0]);
 }
 
+/// The crates for programs that Cargo compiles for a package: `PACKAGE [FLAG]...`.
+fn crates_for_programs(package: &str) -> Vec<&'static str> {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["tree", "--offline", "--edges=no-dev", "--prefix=none", "--package"]).args(package.split(' '));
+    let output = cargo.output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let tree = String::from_utf8(output.stdout).unwrap();
+    let is_compiled = |name: &&str| tree.lines().any(|line| line.split(' ').next() == Some(name));
+    ["seedbed-loader", "seedbed-linux", "seedbed-builtin", "iced-x86"].into_iter().filter(is_compiled).collect()
+}
+
+#[test]
+fn native_systems_need_no_crate_for_programs() {
+    // The tools depend on `seedbed`, and so on all its other parts.
+    for package in ["seedbed-harness --all-features", "seedbed-tools --no-default-features"] {
+        assert_eq!(crates_for_programs(package), [""; 0], "{package}");
+    }
+    assert_eq!(crates_for_programs("seedbed-tools").len(), 4);
+}
+
+#[test]
+fn only_the_boundary_the_loader_and_the_commands_handle_signals() {
+    let installs = |path: &PathBuf| {
+        let code = fs::read_to_string(path).unwrap();
+        ["libc::sigaction(", "libc::signal(", "signal_hook::"].iter().any(|call| code.contains(call))
+    };
+    let parts = PARTS.into_iter().chain(["platform", "check", "../tools", "../tools/builtin"]);
+    let places = [("core", "boundary"), ("loader", "arch"), ("../tools", "base"), ("../tools", "commands")];
+    let places = places.map(|(part, directory)| source_directory(part).join(directory));
+
+    let installing = Vec::from_iter(parts.flat_map(|part| sources(&source_directory(part))).filter(installs));
+    assert!(places.iter().all(|place| installing.iter().any(|path| path.starts_with(place))), "{installing:#?}");
+    assert!(installing.iter().all(|path| places.iter().any(|place| path.starts_with(place))), "{installing:#?}");
+}
+
 /// The workspace denies unsafe code, so each file that has some must allow it. The catalogues of events and probes are
 /// sections for the linker, which that lint counts too.
 #[test]
 fn only_the_boundary_has_unsafe_code() {
     let mut allowing = Vec::new();
-    for path in PARTS.iter().filter(|part| **part != "platform").flat_map(|part| sources(&source_directory(part))) {
+    for path in PARTS.iter().filter(|part| **part != "loader").flat_map(|part| sources(&source_directory(part))) {
         let code = fs::read_to_string(&path).unwrap();
         if code.lines().any(|line| line.contains("allow(unsafe_code") && !line.contains("linker section")) {
             allowing.push(path);

@@ -149,7 +149,7 @@ fn run_of(system: &dyn DynSystem, params: &str, rules: &str, freeze: bool) -> Re
          latency = {{ constant = \"1ms\" }}\n[[workload]]\nname = \"write\"\n{rules}\n"
     );
     let scenario = Scenario::parse("metrics.toml", &text).unwrap_or_else(|error| panic!("{error}"));
-    let options = RunOptions { freeze, ..RunOptions::default() };
+    let options = RunOptions::default().freeze(freeze);
     seedbed::run(system, &scenario, 1, options).unwrap_or_else(|error| panic!("{error}"))
 }
 

@@ -71,8 +71,5 @@ seedbed::scenario_tests!("tests/macros/scenarios", Sleeper, seeds = 2);
 /// The same scenario as a frozen file.
 pub(crate) fn frozen(text: &str) -> String {
     let scenario = seedbed::Scenario::parse("calm.toml", text).unwrap();
-    seedbed::run(&Sleeper, &scenario, 5, seedbed::RunOptions { freeze: true, ..Default::default() })
-        .unwrap()
-        .frozen
-        .unwrap()
+    seedbed::run(&Sleeper, &scenario, 5, seedbed::RunOptions::default().freeze(true)).unwrap().frozen.unwrap()
 }

@@ -28,7 +28,7 @@ fn every_cell_of_the_table_is_reached() {
             }
         };
         let recorder = Some(Recorder::new(Box::new(hear)).only([Kind::Event]));
-        let report = run(&*cache::system(), &swarm, seed, RunOptions { recorder, ..RunOptions::default() }).unwrap();
+        let report = run(&*cache::system(), &swarm, seed, RunOptions::default().recorder(recorder)).unwrap();
         assert_eq!(report.outcome, Outcome::Pass, "seed {seed}: {:?}", report.failure);
         let reached = reached.lock().unwrap();
         left.retain(|cell| !reached.contains(cell));

@@ -46,7 +46,7 @@ fn a_local_split_is_read_on_its_machine() {
                 sink.lock().expect("one thread at a time").push(!record.text.contains(&worker));
             }
         }));
-        let options = RunOptions { recorder: Some(recorder.only([Kind::Send])), ..RunOptions::default() };
+        let options = RunOptions::default().recorder(recorder.only([Kind::Send]));
         assert_eq!(SCENARIOS.run_with(&scenario, 1, options).outcome, Outcome::Pass);
         let mut reads = reads.lock().expect("one thread at a time").clone();
         reads.dedup();

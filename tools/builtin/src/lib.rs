@@ -7,6 +7,8 @@
 //! | `maelstrom` | a node that was written for Jepsen's Maelstrom |
 //! | `test` | an existing test in Rust or Go, or a test command |
 
+#![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+
 mod maelstrom;
 mod programs;
 mod test;
@@ -22,9 +24,6 @@ pub use test::runner::Runner;
 pub use test::variables::{provide_variables, variables};
 pub use test::{is_test_failure, is_test_leak, is_test_timeout, name_of_tests};
 
-/// The name of the system whose scenarios `dst test` writes.
-pub const TEST: &str = test::NAME;
-
 /// Creates a system from the text of its scenario.
 type Read = fn(&str) -> Box<dyn DynSystem>;
 
@@ -33,11 +32,6 @@ const SYSTEMS: &[(&str, Read)] = &[
     (maelstrom::NAME, read::<maelstrom::Maelstrom>),
     (test::NAME, read::<test::Test>),
 ];
-
-/// Returns the names of the built-in systems.
-pub fn names() -> impl Iterator<Item = &'static str> {
-    SYSTEMS.iter().map(|(name, _)| *name)
-}
 
 /// Returns all built-in systems as an empty scenario would declare them: with their settings, but without executables.
 pub fn all() -> Vec<Box<dyn DynSystem>> {

@@ -14,7 +14,7 @@ use std::path::{Component, Path, PathBuf};
 use std::{fs, io};
 
 use anyhow::{Context, Result, ensure};
-use seedbed::program::Executables;
+use seedbed::host::Executables;
 use seedbed::{DynSystem, Report};
 use serde::{Deserialize, Serialize};
 
@@ -83,10 +83,10 @@ impl Manifest {
 ///
 /// If a file has changed since the run, or cannot be copied.
 pub(crate) fn write(bundle: &Path, system: &dyn DynSystem, report: &Report, others: &[PathBuf]) -> Result<()> {
-    if report.host_files.is_empty() {
+    if !report.has_programs() {
         return Ok(());
     }
-    for (path, expected) in &report.host_files {
+    for (path, expected) in &report.programs.files.read {
         let shown = path.display();
         ensure!(stays_below(path), "`{shown}` is outside the working directory; mount it by its absolute path");
         let copy = copy_in(bundle, path);
@@ -107,12 +107,12 @@ pub(crate) fn write(bundle: &Path, system: &dyn DynSystem, report: &Report, othe
 
     let manifest = Manifest {
         executables: executables::prepare([system], &Silent)?,
-        files: report.host_files.clone(),
-        unread: report.unread_files.clone(),
-        modified: report.file_times.clone(),
-        links: report.host_links.clone(),
+        files: report.programs.files.read.clone(),
+        unread: report.programs.files.unread.clone(),
+        modified: report.programs.files.modified.clone(),
+        links: report.programs.files.links.clone(),
         unlisted: BTreeSet::new(),
-        runnable: report.file_times.keys().filter(|path| is_runnable(path)).cloned().collect(),
+        runnable: report.programs.files.modified.keys().filter(|path| is_runnable(path)).cloned().collect(),
     };
     Ok(fs::write(bundle.join(MANIFEST), serde_json::to_string_pretty(&manifest)? + "\n")?)
 }

@@ -6,7 +6,7 @@ use std::{fs, io};
 
 use anyhow::{Context, Result};
 use seedbed::DynSystem;
-use seedbed::program::{Executable, Executables};
+use seedbed::host::{DynExecutable, Executables, HostFiles};
 use seedbed::system::Description;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
@@ -15,7 +15,7 @@ use crate::base::exit::BadInput;
 use crate::base::observer::Observer;
 
 /// The placeholder that a directory has instead of a hash.
-pub(crate) const DIRECTORY: &str = "00000000000000000000000000000000";
+pub(crate) const DIRECTORY: &str = HostFiles::DIRECTORY;
 
 /// One build of an executable.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -37,12 +37,12 @@ pub(crate) fn prepare<'a>(
     let mut systems: Vec<_> = systems.into_iter().collect();
     systems.dedup_by(|one, other| std::ptr::eq(*one, *other));
     let systems: Vec<Description> = systems.iter().map(|system| system.description()).collect();
-    let mut declared: BTreeMap<String, (Executable, &Description)> = BTreeMap::new();
+    let mut declared: BTreeMap<String, (&dyn DynExecutable, &Description)> = BTreeMap::new();
     for system in &systems {
         for executable in &system.executables {
             let name = executable.name().to_owned();
-            let (first, first_system) = declared.entry(name.clone()).or_insert((executable.clone(), system));
-            if first != executable {
+            let (first, first_system) = declared.entry(name.clone()).or_insert((&**executable, system));
+            if *first != &**executable {
                 let title = format!(
                     "`{}` and `{}` declare different executables named `{name}`",
                     first_system.name, system.name
@@ -122,7 +122,7 @@ pub(crate) fn adopt(built: &BTreeMap<String, Built>) {
     executables.provide();
 }
 
-/// The XXH3-128 of a file in hexadecimal, as in [`seedbed::Report::host_files`].
+/// The XXH3-128 of a file in hexadecimal, as in [`HostFiles::read`].
 pub(crate) fn hash_of(path: &Path) -> io::Result<String> {
     Ok(if path.is_dir() { DIRECTORY.to_owned() } else { format!("{:032x}", XxHash3_128::oneshot(&fs::read(path)?)) })
 }

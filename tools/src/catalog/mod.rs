@@ -6,6 +6,7 @@
 //! | `settings` | the parameters of a system, and the arguments of its workloads and actions |
 //! | `scenarios` | finds, loads and validates scenario files |
 //! | `kept_run` | the files of runs that are kept as regression tests |
+//! | `programs` | the built-in systems and the layer that runs programs, which a build may lack |
 //! | `executables` | the current builds of the programs that systems run |
 //! | `bundled` | the copies of those programs that the bundle of a failure keeps |
 //! | `snapshot` | the copies that the shards of a sweep run on a cluster |
@@ -13,6 +14,7 @@
 pub(crate) mod bundled;
 pub(crate) mod executables;
 pub(crate) mod kept_run;
+pub(crate) mod programs;
 pub(crate) mod registry;
 pub(crate) mod scenarios;
 pub(crate) mod settings;

@@ -8,6 +8,7 @@ use seedbed::system::{Description, PlantedInfo};
 use seedbed::{DynSystem, Mutation};
 
 use crate::base::exit::BadInput;
+use crate::catalog::programs;
 
 /// The systems that were left out of this build, and how to get them.
 struct Omitted {
@@ -74,7 +75,7 @@ impl<'a> Registry<'a> {
                 Some(system) => system,
                 None => return Some(entry),
             },
-            None => builtin::of(draft)?,
+            None => programs::system_of(draft)?,
         };
         let table = draft.source().text().parse::<toml::Table>().ok().and_then(|mut file| file.remove("system"));
         let mut declared = self.declared.lock().unwrap_or_else(PoisonError::into_inner);
@@ -88,13 +89,13 @@ impl<'a> Registry<'a> {
     /// same name.
     pub(crate) fn built_in(&self) -> impl Iterator<Item = &Entry<'a>> {
         static ALL: LazyLock<Vec<Entry<'_>>> =
-            LazyLock::new(|| builtin::all().into_iter().map(|system| Entry::new(Box::leak(system))).collect());
+            LazyLock::new(|| programs::systems().into_iter().map(|system| Entry::new(Box::leak(system))).collect());
         ALL.iter().filter(|entry| self.get(&entry.description.name).is_none()).map(|entry| -> &Entry<'a> { entry })
     }
 
     /// Whether the name refers to a built-in system, whose executables the scenario itself declares.
     pub(crate) fn is_built_in(&self, name: &str) -> bool {
-        builtin::names().any(|known| known == name) && self.get(name).is_none()
+        programs::SYSTEMS.contains(&name) && self.get(name).is_none()
     }
 
     /// The names of all systems.

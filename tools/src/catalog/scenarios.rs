@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use seedbed::Scenario;
-use seedbed::program::Executable;
+use seedbed::host::DynExecutable;
 use seedbed::scenario::{Diagnostic, Draft, ScenarioError, Source, suggest};
 use seedbed::scenario::{Frozen, Replay};
 use seedbed::system::Description;
@@ -15,6 +16,7 @@ use twox_hash::XxHash3_128;
 use crate::base::exit::{BadInput, BadScenarios};
 use crate::catalog::bundled;
 use crate::catalog::executables::{MissingMount, help_to_install, missing_mount};
+use crate::catalog::programs;
 use crate::catalog::registry::{Entry, Registry, help_for_omitted};
 
 /// The default directory of scenarios.
@@ -255,7 +257,7 @@ fn unusable(draft: &Draft, system: &Description) -> Vec<Diagnostic> {
         let as_prefix = || draft.source().text().find(&format!("\"{text}:")).map(|at| at + 1..at + 1 + text.len());
         draft.place_of(text).or_else(as_prefix).or(draft.system().map(|(_, place)| place))
     };
-    let command = |executable: &Executable| {
+    let command = |executable: &Arc<dyn DynExecutable>| {
         let problem = Diagnostic::error(executable.prepare().err()?.to_string());
         let help = "specify a command in PATH, or a path relative to the working directory";
         let help = help_to_install(system).unwrap_or(help.to_owned());
@@ -266,6 +268,18 @@ fn unusable(draft: &Draft, system: &Description) -> Vec<Diagnostic> {
     };
     let commands: Vec<_> = system.executables.iter().filter(|it| !it.is_built()).filter_map(command).collect();
     if commands.is_empty() { Vec::from_iter(missing_mount(system).and_then(mount)) } else { commands }
+}
+
+/// The error for a system that this `dst` does not have.
+fn missing_system(name: &str, registry: &Registry<'_>) -> Diagnostic {
+    if registry.is_built_in(name)
+        && let Some(help) = programs::why_absent()
+    {
+        return Diagnostic::error("programs are not available").label("this system runs programs").help(help);
+    }
+    let names = registry.names().chain(registry.built_in().map(|entry| &*entry.description.name));
+    let help = help_for_omitted(name).unwrap_or_else(|| suggest(name, "systems", names));
+    Diagnostic::error(format!("unknown system `{name}`")).label("no system has this name").help(help)
 }
 
 fn examine_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Examined<'a> {
@@ -289,10 +303,8 @@ fn examine_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Examined<'a> 
     if let (Some((name, place)), None) = (system, entry)
         && !name.is_empty()
     {
-        let names = registry.names().chain(registry.built_in().map(|entry| &*entry.description.name));
-        let known = help_for_omitted(&name).unwrap_or_else(|| suggest(&name, "systems", names));
-        let problem = Diagnostic::error(format!("unknown system `{name}`")).at(place);
-        let all = findings.diagnostics().iter().cloned().chain([problem.label("no system has this name").help(known)]);
+        let problem = missing_system(&name, registry).at(place);
+        let all = findings.diagnostics().iter().cloned().chain([problem]);
         findings = ScenarioError::new(draft.source().clone(), all.collect());
     }
     Examined { entry, scenario, findings }
@@ -327,7 +339,9 @@ mod tests {
         for (command, title) in
             [(None, "cannot mount `/no/such/directory`"), (Some("no-such-command"), "no-such-command")]
         {
-            system.executables.extend(command.map(Executable::installed));
+            if let Some(command) = command {
+                system.executables.push(Arc::new(seedbed::program::Executable::installed(command)));
+            }
             let error = ScenarioError::new(draft.source().clone(), unusable(&draft, &system)).to_string();
             assert!(error.contains(title), "{error}");
             assert_eq!(error.matches("install the packages of the scenario: one two").count(), 1, "{error}");

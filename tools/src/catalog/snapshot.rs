@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use seedbed::Report;
-use seedbed::program::Executables;
+use seedbed::host::Executables;
 
 use super::bundled::{MANIFEST, Manifest, copy_in, is_runnable, stays_below};
 use super::executables::{Built, DIRECTORY, hash_of};
@@ -125,10 +125,10 @@ impl Snapshot {
 
     /// Adds the files that a run has read, and lists those that it has only looked up.
     pub(crate) fn add_run(&mut self, report: &Report) {
-        self.manifest.files.extend(report.host_files.clone());
-        self.manifest.unread.extend(report.unread_files.clone());
-        self.manifest.modified.extend(report.file_times.clone());
-        self.manifest.links.extend(report.host_links.clone());
+        self.manifest.files.extend(report.programs.files.read.clone());
+        self.manifest.unread.extend(report.programs.files.unread.clone());
+        self.manifest.modified.extend(report.programs.files.modified.clone());
+        self.manifest.links.extend(report.programs.files.links.clone());
     }
 
     /// Lists the files that other runs are likely to look for: the entries of [`SYSTEM_DIRECTORIES`], of each directory

@@ -13,6 +13,7 @@ mod explain;
 mod export;
 mod flags;
 mod list;
+#[cfg(programs)]
 mod maelstrom;
 mod man;
 mod mutate;
@@ -27,10 +28,11 @@ mod shrink;
 #[cfg(test)]
 mod surface;
 mod sweep;
+#[cfg(programs)]
 mod test;
 mod wrap;
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use anyhow::{Result, anyhow};
@@ -39,8 +41,8 @@ use seedbed::DynSystem;
 
 use crate::base::exit::Exit;
 use crate::base::text;
-use crate::catalog::bundled;
 use crate::catalog::registry::Registry;
+use crate::catalog::{bundled, programs};
 use crate::exec::worker::serve::{self, Writers};
 use crate::exec::worker::{Workers, process};
 use crate::report::{bundle, partial};
@@ -64,8 +66,10 @@ enum Command {
     /// Run scenarios with many seeds, and report the bugs found
     Sweep(Box<sweep::SweepArgs>),
     /// Run existing Rust or Go tests in the simulator with many seeds
+    #[cfg(programs)]
     Test(Box<test::TestArgs>),
     /// Test a node written for Jepsen's Maelstrom, using Maelstrom's options
+    #[cfg(programs)]
     Maelstrom(Box<maelstrom::MaelstromArgs>),
     /// Reproduce a run from its seed, and print its faults or its trace
     Replay(replay::ReplayArgs),
@@ -120,8 +124,8 @@ fn parse(args: &[OsString]) -> Result<Cli, clap::Error> {
     let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
     for (title, names) in GROUPS {
         template += &format!("\n{header}{title}:{header:#}\n");
-        for name in names {
-            let about = cli.find_subcommand(name).and_then(clap::Command::get_about).expect("a command with help");
+        for command in names.iter().filter_map(|name| cli.find_subcommand(name)) {
+            let (name, about) = (command.get_name(), command.get_about().expect("a command has help"));
             template += &format!("  {literal}{name:<13}{literal:#}  {about}\n");
         }
     }
@@ -180,8 +184,7 @@ pub(crate) fn run(
     workers: Workers,
 ) -> Exit {
     if let [_, command, flags @ ..] = &mut args[..]
-        && command == "test"
-        && let Err(error) = test::respell(flags)
+        && let Err(error) = before_parsing(command, flags)
     {
         return error::print(&error, console);
     }
@@ -201,12 +204,27 @@ pub(crate) fn run(
     done.unwrap_or_else(|error| error::print(&error, console))
 }
 
+/// Refuses the commands that this build lacks, and lets `dst test` accept flags as Go spells them.
+#[cfg_attr(not(programs), expect(unused_variables))]
+fn before_parsing(command: &OsStr, flags: &mut [OsString]) -> Result<()> {
+    if command == "test" || command == "maelstrom" {
+        programs::require(&format!("`dst {}`", command.display()))?;
+    }
+    #[cfg(programs)]
+    if command == "test" {
+        test::respell(flags)?;
+    }
+    Ok(())
+}
+
 fn dispatch(command: Command, systems: &[Box<dyn DynSystem>], console: &Console, workers: Workers) -> Result<Exit> {
     let registry = Registry::new(systems);
     match command {
         Command::List(args) => list::run(&args, &registry, console),
         Command::Sweep(args) => sweep::run(&args, &registry, console, workers),
+        #[cfg(programs)]
         Command::Test(args) => test::run(&args, &registry, console, workers),
+        #[cfg(programs)]
         Command::Maelstrom(args) => maelstrom::run(*args, &registry, console, workers),
         Command::Replay(args) => replay::run(&args, &registry, console, workers),
         Command::Explain(args) => explain::run(&args, &registry, console, workers),

@@ -116,7 +116,7 @@ pub(crate) fn record(
 /// A clause to append to the possible causes of a changed digest, if a run of programs was frozen on another processor.
 /// Otherwise the text is empty.
 pub(crate) fn or_other_processor(frozen: &Frozen, report: &Report) -> String {
-    match (&frozen.processor, &report.processor) {
+    match (&frozen.processor, &report.programs.processor) {
         (Some(then), Some(now)) if then != now => {
             format!(", or a program depends on the processor, which was `{then}` and is now `{now}`")
         }
@@ -133,7 +133,7 @@ pub(crate) fn or_other_processor(frozen: &Frozen, report: &Report) -> String {
 pub(crate) fn check_bundle(subject: &Subject<'_>, args: &RunArgs, report: &Report) -> Result<()> {
     let Some(frozen) = &subject.loaded.frozen else { return Ok(()) };
     let is_bundle = args.scenario.is_dir();
-    let has_other_programs = args.build.is_current && !report.host_files.is_empty();
+    let has_other_programs = args.build.is_current && report.has_programs();
     if !is_bundle || has_other_programs || frozen.world == report.world {
         return Ok(());
     }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use seedbed::Report;
-use seedbed::program::Executables;
+use seedbed::host::Executables;
 
 use crate::base::exit::BadScenarios;
 use crate::base::observer::Silent;

@@ -63,7 +63,7 @@ impl Recording {
         };
         let recorder = Recorder::new(Box::new(keep)).with_causes();
         let recorder = if payloads { recorder.with_payloads() } else { recorder.without_acks() };
-        let options = RunOptions { recorder: Some(recorder), freeze, history: true, ..RunOptions::default() };
+        let options = RunOptions::default().recorder(recorder).freeze(freeze).history(true);
         let report = *task::run(task, seed, options).into_report()?;
         let (records, dropped) = kept.lock().unwrap_or_else(PoisonError::into_inner).take();
         Ok(Recording { nodes, records, dropped, report, replay: task.replay_line(seed) })
@@ -97,7 +97,7 @@ impl Recording {
 
     /// Whether any node has run a program.
     pub(crate) fn has_programs(&self) -> bool {
-        !self.report.host_files.is_empty()
+        self.report.has_programs()
     }
 
     /// The number of a node.

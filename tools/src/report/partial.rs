@@ -39,7 +39,7 @@ pub(crate) fn write(task: &Task<'_>, seed: u64, directory: &Path) -> Result<()> 
     let sink = move |lines: Vec<Line>| {
         let _ = write_history(&path, &lines);
     };
-    let options = RunOptions { recorder: Some(recorder), on_history: Some(Box::new(sink)), ..RunOptions::default() };
+    let options = RunOptions::default().recorder(recorder).on_history(sink);
     task::run(task, seed, options);
     Ok(())
 }

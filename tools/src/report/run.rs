@@ -72,10 +72,13 @@ pub(crate) fn ending(report: &Report, verbose: bool) -> String {
     if let Some(states) = CrashStates::of([(&report.counters, 1)]) {
         text += &format!("\n{states}\n");
     }
-    let unmatched_total: u64 = report.unmatched_replies.values().sum();
+    let unmatched_total: u64 = report.programs.unmatched_replies.values().sum();
     if unmatched_total > 0 {
         let lists_all_shapes = false;
-        text += &format!("\n{}", unmatched::text(unmatched_total, report.unmatched_replies.iter(), lists_all_shapes));
+        text += &format!(
+            "\n{}",
+            unmatched::text(unmatched_total, report.programs.unmatched_replies.iter(), lists_all_shapes)
+        );
     }
 
     for known in &report.known {
@@ -90,14 +93,14 @@ pub(crate) fn ending(report: &Report, verbose: bool) -> String {
         text += &format!("\n{} {} at {}\n", "also".yellow().bold(), also.signature, Stamp(also.at_ns));
         text += &indented(&also.explanation);
     }
-    if report.outcome != Outcome::Pass && !report.declined.is_empty() {
+    if report.outcome != Outcome::Pass && !report.programs.declined.is_empty() {
         text += &format!("\n{}\n", "programs made requests that the simulator declined".bold());
-        for what in &report.declined {
+        for what in &report.programs.declined {
             text += &format!("  {what}\n");
         }
     }
     if report.outcome != Outcome::Pass {
-        for hint in &report.hints {
+        for hint in &report.programs.hints {
             text += &format!("\n{} {hint}\n", "hint:".bold());
         }
     }
@@ -191,18 +194,18 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
         "metrics": Figures::from(&report.metrics),
         "sometimes": report.held_probes,
     });
-    if !report.host_files.is_empty() {
-        object["host_files"] = json!(report.host_files);
-        object["processor"] = json!(report.processor);
+    if report.has_programs() {
+        object["host_files"] = json!(report.programs.files.read);
+        object["processor"] = json!(report.programs.processor);
     }
-    if !report.unmatched_replies.is_empty() {
-        object["unmatched_replies"] = json!(report.unmatched_replies);
+    if !report.programs.unmatched_replies.is_empty() {
+        object["unmatched_replies"] = json!(report.programs.unmatched_replies);
     }
-    if !report.declined.is_empty() {
-        object["declined"] = json!(report.declined);
+    if !report.programs.declined.is_empty() {
+        object["declined"] = json!(report.programs.declined);
     }
-    if !report.hints.is_empty() {
-        object["hints"] = json!(report.hints);
+    if !report.programs.hints.is_empty() {
+        object["hints"] = json!(report.programs.hints);
     }
     if let Some(states) = CrashStates::of([(&report.counters, 1)]) {
         object["crash_states"] = json!(states);

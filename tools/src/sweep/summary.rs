@@ -5,9 +5,9 @@ use std::ops::Deref;
 
 use seedbed::Counters;
 use seedbed::fault::Fault;
+use seedbed::host::ReachedCode;
 use seedbed::metric::Metrics;
 use seedbed::probe::MissedProbe;
-use seedbed::program::ReachedCode;
 use seedbed::scenario::Bounds;
 use seedbed::scenario::{DECLARED, IMAGES, IMAGES_COMPLETE, IMAGES_CUT, KNOWN};
 use serde::Serialize;

@@ -93,7 +93,7 @@ impl<'a> Tally<'a> {
             RunResult::BadScenario(error) => return self.reject_scenario(run, error),
         };
 
-        self.totals.reached_code.add(std::mem::take(&mut report.reached_code));
+        self.totals.reached_code.add(std::mem::take(&mut report.measured.code));
         self.add_report(run, &report);
         if let Some(error) = self.start_error(run, &report) {
             return self.reject_scenario(run, Box::new(error));
@@ -143,8 +143,8 @@ impl<'a> Tally<'a> {
         let row = &mut totals.rows[run.scenario];
         row.counts.add_run(report.outcome);
         row.vacuous = Vacuous::sum(row.vacuous.take(), Vacuous::of_run(subject, report));
-        row.unmatched.add_run(&report.unmatched_replies);
-        row.setup_cpu += report.setup_cpu;
+        row.unmatched.add_run(&report.programs.unmatched_replies);
+        row.setup_cpu += report.measured.setup_cpu;
         row.virtual_ns += u128::from(report.virtual_ns);
         if let Some(Failure { kind, .. }) = &report.failure {
             if matches!(*kind, death::TIMEOUT | FailureKind::Process(ProcessEnd::Hang { .. } | ProcessEnd::Locked)) {
@@ -178,7 +178,9 @@ impl<'a> Tally<'a> {
 
         let expect = &subject.loaded.expect;
         totals.counters.add_run(run.scenario, &super::expect::rated_failures(expect, report));
-        totals.never.extend(report.missed_probes.iter().filter(|probe| !expect.is_unreachable(&probe.name)).cloned());
+        totals
+            .never
+            .extend(report.programs.missed_probes.iter().filter(|probe| !expect.is_unreachable(&probe.name)).cloned());
         totals.unexercised.add_run(subject.loaded.entry, report);
         for text in &report.warnings {
             totals.warnings.insert(Warning { system: report.system.clone(), text: text.clone() });

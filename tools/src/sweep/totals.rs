@@ -5,9 +5,9 @@ use std::ops::AddAssign;
 use std::time::Duration;
 
 use seedbed::Outcome;
+use seedbed::host::ReachedCode;
 use seedbed::metric::Metrics;
 use seedbed::probe::MissedProbe;
-use seedbed::program::ReachedCode;
 use serde::{Deserialize, Serialize};
 
 use super::bugs::Bugs;

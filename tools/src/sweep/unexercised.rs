@@ -8,6 +8,7 @@ use seedbed::fault::Fault;
 use seedbed::{Counters, Report};
 use serde::{Deserialize, Serialize};
 
+use crate::catalog::programs;
 use crate::catalog::registry::Entry;
 use crate::catalog::settings::Settings;
 
@@ -38,7 +39,7 @@ impl Features {
             _ => true,
         };
         // A built-in system declares the operations of all its models, of which a scenario can use only a few.
-        let is_built_in = builtin::names().any(|name| name == description.name);
+        let is_built_in = programs::SYSTEMS.contains(&description.name.as_str());
         Features {
             operations: if is_built_in { BTreeSet::new() } else { description.ops.iter().cloned().collect() },
             settings: parameters.iter().filter(|it| it.is_tunable()).map(|it| it.name.clone()).chain(args).collect(),

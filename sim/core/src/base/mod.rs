@@ -13,7 +13,6 @@
 //! | `glob` | names with wildcards |
 //! | `failure` | the failures of a run, their kinds and their signatures |
 //! | `effects` | counters of the effects of faults |
-//! | `errno` | Linux's error numbers |
 //! | `wait_queue` | the readiness of an object, and those who wait for it |
 //! | `intern` | names that are read at run time, as static strings |
 //! | `secrets` | values that are masked in traces and reports |
@@ -31,7 +30,6 @@ pub(crate) mod content;
 pub mod data;
 mod diagnostic;
 pub(crate) mod effects;
-mod errno;
 pub mod failure;
 mod glob;
 mod ids;
@@ -51,7 +49,6 @@ pub mod wait_queue;
 pub use check::Violation;
 pub use diagnostic::{Diagnostic, Level};
 pub use effects::{Counters, Effects};
-pub use errno::Errno;
 pub use failure::{Failure, FailureKind};
 pub use glob::glob_matches;
 pub use ids::{Addr, GroupId, NodeId};
@@ -59,6 +56,7 @@ pub use intern::intern;
 pub use latency::Latency;
 pub use nodes::{NodeSpec, OPERATOR, ZONES, of_role};
 pub use phase::Phase;
+pub use platform::errno::Errno;
 pub use problem::Problem;
 pub(crate) use secrets::Secrets;
 pub use units::{Capacity, Date, Iops, Offset, Rate, Size, Stamp, Time};

@@ -11,7 +11,7 @@
 //! | std's `Instant::now` and `SystemTime::now`; `time`, `gettimeofday`, `clock_gettime`, `timespec_get` | simulated: they return the simulator's own time, which only moves forward. A node's skewed clock is visible only through [`crate::api::time`] |
 //! | CPU time: `clock_gettime` with another clock, `clock`, `times`, `getrusage`; timer signals; setting a clock | refused |
 //! | random bytes: `getrandom`, `getentropy`, `arc4random`, `syscall(SYS_getrandom)`, `/dev/urandom`, `/dev/random` | simulated: derived from the seed |
-//! | the hash keys of std's `HashMap` | simulated: derived from the seed |
+//! | the hash keys of std's `HashMap` | simulated: derived from the seed. With equal keys, the order of iteration still differs between x86-64 and ARM |
 //! | `std::process::id`, `gettid`, the host name, `uname`, the number of processors and their limits, the processor in use, user and group, `getrlimit` | simulated |
 //! | the host's memory, load, users, groups and settings: `sysinfo`, `getloadavg`, `getpwnam`, `setrlimit` | refused |
 //! | files and directories, the working directory, standard input | refused |

@@ -27,8 +27,13 @@ pub enum Occurrence<'a> {
     SyscallExit(&'a SeenCall),
     /// A program enters the function with this name.
     Function(&'a str),
-    /// A program enters the function with this full name, and no program of the run has done so before.
-    FirstCall(&'a str),
+    /// A program enters a function, and no program of the run has done so before.
+    FirstCall {
+        /// The function's full name.
+        name: &'a str,
+        /// The same name without the directories of a Go package.
+        short_name: &'a str,
+    },
 }
 
 /// A datagram, or the bytes of one write to a TCP connection.
@@ -72,7 +77,7 @@ pub struct Watch {
     /// Whether to announce successful operations.
     pub replies: bool,
     /// The system calls to announce.
-    pub syscalls: Vec<&'static str>,
+    pub syscalls: Vec<String>,
     /// Whether the listener reads the paths of system calls.
     pub paths: bool,
     /// The functions to announce.

@@ -10,21 +10,21 @@
 //! The first failure ends the run early.
 
 use seedbed_core::api::history::{self, History};
-use seedbed_core::api::probe::{MissedProbe, ProbeKind};
+use seedbed_core::api::probe::ProbeKind;
 use seedbed_core::base::collections::Map;
 use seedbed_core::base::{Counters, NodeId, Phase};
 use seedbed_core::check::Finished;
 use seedbed_core::trace::{Kind, Payload};
 use seedbed_core::world;
-use seedbed_linux::program::functions_unless_found;
-use toml::Spanned;
 
 use super::clients::{Clients, Running};
 use super::images::PowerLoss;
 use super::liveness::{await_progress, await_workloads, await_write};
 use super::prepare::Prepared;
-use super::{snapshots, warnings};
-use crate::scenario::{self, ScenarioError, When};
+use super::report::ProgramsReport;
+use super::{Scope, snapshots, warnings};
+use crate::scenario::when::prefix_in;
+use crate::scenario::{self, ScenarioError};
 use crate::system;
 
 /// A run whose code under test has been dropped.
@@ -36,10 +36,9 @@ pub(super) struct Ended<'a> {
     pub events: u64,
     pub counters: Counters,
     pub held_probes: Vec<String>,
-    pub missed_probes: Vec<MissedProbe>,
     pub coverage: Option<Vec<u16>>,
     pub warnings: Vec<String>,
-    pub host_files: world::host::HostFiles,
+    pub programs: ProgramsReport,
 }
 
 impl Ended<'_> {
@@ -50,8 +49,13 @@ impl Ended<'_> {
 }
 
 impl<'a> Prepared<'a> {
-    /// Runs the phases, or only the first one.
-    pub(super) fn execute(mut self, is_only_setup: bool) -> Result<Ended<'a>, ScenarioError> {
+    /// Runs the phases of an execution.
+    pub(super) fn run_phases(mut self, scope: Scope) -> Result<Ended<'a>, ScenarioError> {
+        let is_only_setup = match scope {
+            Scope::AllPhases => false,
+            Scope::Start => self.run.has_setup(),
+            Scope::SetupWithTrial => true,
+        };
         let healed_ns = match self.set_up()? {
             Some(clients) if !is_only_setup => {
                 self.reach_main_phase()?;
@@ -70,12 +74,20 @@ impl<'a> Prepared<'a> {
 
     /// Reports the triggers whose function no program has. That is known only after all programs have been loaded.
     fn check_functions(&self) -> Result<(), ScenarioError> {
-        let unknown = |when: &Spanned<When>| {
-            let name = when.get_ref().function.as_ref()?;
-            let known = functions_unless_found(name)?;
-            Some(scenario::unknown_function(name, &known).at(when.span()))
-        };
-        let problems: Vec<_> = self.run.plan.faults.iter().filter_map(|rule| unknown(rule.when.as_ref()?)).collect();
+        let Some(runtime) = self.run.description.runtime() else { return Ok(()) };
+        let mut problems = Vec::new();
+        for when in self.run.plan.faults.iter().filter_map(|rule| rule.when.as_ref()) {
+            let Some(name) = &when.get_ref().function else { continue };
+            let is_known = match prefix_in(name) {
+                // A swarm asks this of any program, including one that has no symbols.
+                Some("") => true,
+                Some(prefix) => runtime.has_function(prefix, true),
+                None => runtime.has_function(name, false),
+            };
+            if !is_known {
+                problems.push(scenario::unknown_function(name, &runtime.functions()).at(when.span()));
+            }
+        }
         if problems.is_empty() { Ok(()) } else { Err(self.run.scenario.error(problems)) }
     }
 
@@ -107,7 +119,7 @@ impl<'a> Prepared<'a> {
         }
         if self.run.shares_setup() {
             self.injector.leave_shared_setup();
-        } else if self.run.description.allows_snapshots && self.run.plan.frozen.is_none() {
+        } else if self.run.has_snapshots() && self.run.plan.frozen.is_none() {
             let _passthrough = world::Passthrough::begin();
             self.setup_cpu = world::snapshot::cpu_time_of_thread().unwrap_or_default();
         }
@@ -134,7 +146,9 @@ impl<'a> Prepared<'a> {
             world.mutations.heal();
         });
         world::begin_phase(Phase::Final);
-        self.loss().inspect(|loss| loss.reboot());
+        if let Some(loss) = self.loss() {
+            loss.reboot();
+        }
         let healed = world::now();
         system::faults::begin_quiet(healed + table.quiet.nanos());
         self.quiet(clients, &main, healed)?;
@@ -261,9 +275,8 @@ impl<'a> Prepared<'a> {
                 counters,
                 coverage: world.coverage.take().map(|coverage| coverage.finish(&held_probes)),
                 held_probes,
-                missed_probes: world.probes.of_programs.missed(),
                 warnings,
-                host_files: std::mem::take(&mut world.host.files),
+                programs: ProgramsReport::at_end(world),
             }
         });
         world::with(|world| world.assert_invariants());

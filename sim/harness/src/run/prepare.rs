@@ -2,7 +2,6 @@
 
 use std::any::Any;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use seedbed_core::base::Diagnostic;
@@ -13,18 +12,17 @@ use seedbed_core::observation::coverage::Coverage;
 use seedbed_core::observation::occurrence::Watch;
 use seedbed_core::trace::Recorder;
 use seedbed_core::world::{self, Config, Passthrough, World};
-use seedbed_linux::program::CodeMeter;
 
-use super::images::restart::Strike;
 use super::images::{Points, PowerLoss};
 use super::injector::{Injector, watch_of};
 use super::interim::Interim;
-use super::reseed::Reseed;
+use super::options::{Variant, Worker};
 use super::snapshots::Request;
+use super::{Execution, Scope, snapshots};
 use crate::metric::Measures;
 use crate::scenario::plan::{Panics, What};
 use crate::scenario::{self, Plan, Scenario, ScenarioError};
-use crate::system::{Description, DynSystem, Instance, NodeSpec, OPERATOR, check_replaced};
+use crate::system::{Description, DynSystem, Instance, NodeSpec, OPERATOR, check_replaced, setup};
 
 /// The inputs of a run, with all values of the scenario drawn.
 pub(super) struct Run<'a> {
@@ -33,12 +31,9 @@ pub(super) struct Run<'a> {
     pub scenario: &'a Scenario,
     pub plan: Plan,
     pub seed: u64,
-    /// The planted bugs that are on, sorted.
-    pub planted: Vec<String>,
-    /// Whether the setup must not [skip its trial](crate::system::skip_trial).
-    pub requires_trial: bool,
-    /// Measures all executions of the run, including those on crash images.
-    pub code_meter: Option<Arc<CodeMeter>>,
+    /// Its planted bugs are sorted, and include those of a frozen scenario.
+    pub variant: Variant,
+    pub worker: Worker,
 }
 
 /// A run whose nodes and oracles are in the world. No node has booted yet.
@@ -53,7 +48,7 @@ pub(super) struct Prepared<'a> {
     pub points: Option<Rc<Points>>,
     /// The enabled failpoints, sorted.
     pub buggify: Vec<String>,
-    /// See [`Report::setup_cpu`](super::report::Report::setup_cpu).
+    /// See [`Measured::setup_cpu`](super::report::Measured::setup_cpu).
     pub setup_cpu: Duration,
 }
 
@@ -68,7 +63,8 @@ impl Prepared<'_> {
         // Runs are usually planned outside of the simulator, where a system may look at the host.
         let passthrough = Passthrough::begin();
         let scenario = Box::leak(Box::new(Scenario::parse(&request.path, &request.scenario)?));
-        let mut run = Run::new(self.run.system, scenario, request.seed, self.run.planted.clone())?;
+        let mut run =
+            Run::plan(self.run.system, scenario, request.seed, self.run.variant.clone(), self.run.worker.clone())?;
         drop(passthrough);
         // An option of the run may have replaced the file system.
         run.plan.disk = self.run.plan.disk;
@@ -80,19 +76,26 @@ impl Prepared<'_> {
 }
 
 impl<'a> Run<'a> {
-    pub(super) fn new(
+    /// Draws the values of the scenario.
+    pub(super) fn plan(
         system: &'a dyn DynSystem,
         scenario: &'a Scenario,
-        seed: u64,
-        mut planted: Vec<String>,
+        mut seed: u64,
+        mut variant: Variant,
+        worker: Worker,
     ) -> Result<Self, ScenarioError> {
         let description = system.description();
-        let plan = scenario.plan_for(system, &description, seed)?;
-        let seed = plan.frozen.as_ref().map_or(seed, |frozen| frozen.seed);
-        planted.extend(plan.frozen.iter().flat_map(|frozen| frozen.planted.clone()));
-        planted.sort_unstable();
-        planted.dedup();
-        Ok(Run { system, description, scenario, plan, seed, planted, requires_trial: false, code_meter: None })
+        let mut plan = scenario.plan_for(system, &description, seed)?;
+        if let Some(frozen) = &plan.frozen {
+            seed = frozen.seed;
+            variant.planted.extend_from_slice(&frozen.planted);
+        }
+        variant.planted.sort_unstable();
+        variant.planted.dedup();
+        if let Some(model) = variant.model {
+            plan.disk.model = model;
+        }
+        Ok(Run { system, description, scenario, plan, seed, variant, worker })
     }
 
     /// Whether other seeds have the same setup.
@@ -118,7 +121,7 @@ impl<'a> Run<'a> {
     }
 
     /// The settings of the run's world.
-    pub(super) fn world(&self, checks: Vec<String>, recorder: Option<Recorder>) -> Config {
+    pub(super) fn world(&self, recorder: Option<Recorder>) -> Config {
         let table = &self.plan.run;
         Config {
             seed: Seed(self.setup_seed()),
@@ -135,23 +138,28 @@ impl<'a> Run<'a> {
             network: *self.plan.network.get_ref(),
             disks: self.plan.disk,
             event_budget: table.event_budget,
-            planted: self.planted.clone(),
-            checks,
+            planted: self.variant.planted.clone(),
+            checks: self.variant.checks.clone(),
+            lossless: self.variant.lossless,
             known: self.plan.expect.harmless_signatures(),
             recorder,
             ..Config::default()
         }
     }
 
-    /// Populates the world that this thread has entered. `strike` is where the execution is to lose power. The run
-    /// prepares for the occurrences of `watch`, in addition to those of its triggers.
-    pub(super) fn prepare(
-        &self,
-        reseed: Option<Reseed>,
-        coverage: bool,
-        strike: Option<Strike>,
-        mut watch: Watch,
-    ) -> Result<Prepared<'_>, ScenarioError> {
+    /// Populates the world that this thread has entered.
+    pub(super) fn prepare(&self, execution: &Execution<'_>) -> Result<Prepared<'_>, ScenarioError> {
+        if execution.scope == Scope::SetupWithTrial {
+            setup::require_trial();
+        }
+        // A snapshot also serves runs whose triggers wait for other occurrences.
+        let mut watch = Watch::default();
+        if let (Some(snapshots), Some(origin)) = (&self.worker.snapshots, &execution.snapshot) {
+            watch = origin.watch();
+            snapshots::take_at(snapshots.clone(), origin.clone());
+        }
+
+        let reseed = self.variant.reseed;
         let Run { system, scenario, plan, .. } = self;
         let instance = system.instantiate(plan.system_params()).map_err(|error| scenario.system_error(plan, &error))?;
         let instance: Rc<dyn Instance> = Rc::from(instance);
@@ -167,7 +175,8 @@ impl<'a> Run<'a> {
                 let is_server = !is_client && node.role != OPERATOR;
                 world.node(id).is_supervised = is_server && plan.run.panics == Panics::Restart;
             }
-            world.coverage = coverage.then(|| Coverage::new(nodes.len()));
+            world.coverage = self.worker.coverage.then(|| Coverage::new(nodes.len()));
+            world.host.code_meter.clone_from(&self.worker.code_meter);
             self.enable_buggify(world)
         });
         // Listeners are called in this order: an invariant sees an event before a fault is triggered by it.
@@ -176,6 +185,7 @@ impl<'a> Run<'a> {
         let injector = Injector::new(instance.clone(), nodes.clone(), plan, Seed(self.seed), reseed);
         watch.add(&watch_of(&plan.faults));
         world::watch(watch);
+        let strike = execution.restart.as_ref().map(|restart| restart.strike.clone());
         let points = self.points(instance.clone(), &nodes, injector.clone(), reseed, strike);
         let (interim, setup_cpu) = (Interim::new(), Duration::ZERO);
         Ok(Prepared { run: self, instance, nodes, measures, injector, interim, points, buggify, setup_cpu })

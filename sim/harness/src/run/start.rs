@@ -1,4 +1,4 @@
-//! Servers that do not start.
+//! Errors in the scenario that only show when its servers start: a trial that fails, and servers that do not start.
 //!
 //! A program that fails before it has been tested may have a bug. But if it does so with every seed, the cause is far
 //! more likely a wrong command line, or something that the simulator lacks. That is an error in the scenario.
@@ -6,8 +6,9 @@
 use seedbed_core::base::{Diagnostic, Failure, FailureKind, OPERATOR, Phase};
 
 use super::judge::Judged;
+use super::options::{Capture, Variant, Worker};
 use super::prepare::Run;
-use super::{Execution, RunError, RunOptions};
+use super::{Executed, Execution, RunError, Scope};
 use crate::system::setup;
 
 /// The number of seeds with which the start must fail. These are always the first ones, so that a long sweep does not
@@ -43,27 +44,44 @@ impl Judged<'_> {
 }
 
 impl Run<'_> {
-    fn has_setup(&self) -> bool {
+    pub(super) fn has_setup(&self) -> bool {
         self.plan.workloads.iter().any(|workload| workload.phase == Phase::Setup)
     }
 
-    /// Whether the start fails with each of the first seeds, as it has with the seed of this run. A frozen scenario has
-    /// only one seed, and records a bug. `on_seed` is called before each further execution.
-    pub(super) fn never_starts(&self, on_seed: Option<fn()>) -> Result<bool, RunError> {
+    /// Repeats the setup with its trial, if an execution has skipped that and has not passed.
+    pub(super) fn make_up_for_trial(&self, executed: &Executed) -> Result<(), RunError> {
+        let Executed { report, has_skipped_trial, .. } = executed;
+        let is_suspect = report.has_violation() || report.vacuous.is_some();
+        // A frozen scenario records a bug, so its trial has succeeded before.
+        if *has_skipped_trial && is_suspect && self.plan.frozen.is_none() {
+            self.execute_seed(self.seed, Scope::SetupWithTrial)?;
+        }
+        Ok(())
+    }
+
+    /// Returns an error if the start has failed in an execution, and fails with each of the first seeds too.
+    pub(super) fn check_start(&self, executed: &Executed) -> Result<(), RunError> {
+        let Some(error) = &executed.start_error else { return Ok(()) };
+        // A frozen scenario has only one seed, and records a bug.
         if self.plan.frozen.is_some() {
-            return Ok(false);
+            return Ok(());
         }
         // Seeds that share their setup would all start alike.
         let seeds = (0..SEEDS).map(|nth| nth.saturating_mul(self.plan.run.seeds_per_setup));
         for seed in seeds.filter(|seed| *seed != self.setup_seed()) {
-            on_seed.inspect(|on_seed| on_seed());
-            let other = Run::new(self.system, self.scenario, seed, self.planted.clone())?;
-            let execution = Execution { is_only_setup: other.has_setup(), ..Execution::default() };
-            let (report, _) = other.execute(execution, RunOptions::default())?;
-            if report.start_error.is_none() {
-                return Ok(false);
+            if self.execute_seed(seed, Scope::Start)?.start_error.is_none() {
+                return Ok(());
             }
         }
-        Ok(true)
+        Err(self.scenario.system_error(&self.plan, &error.clone().into()).into())
+    }
+
+    /// Executes the scenario once more, with the same planted bugs and file system, and with no other option.
+    fn execute_seed(&self, seed: u64, scope: Scope) -> Result<Executed, RunError> {
+        self.worker.announce_progress();
+        let variant =
+            Variant { planted: self.variant.planted.clone(), model: self.variant.model, ..Variant::default() };
+        let other = Run::plan(self.system, self.scenario, seed, variant, Worker::default())?;
+        other.execute(Execution { scope, ..Execution::default() }, Capture::default())
     }
 }

@@ -11,8 +11,9 @@ use seedbed_core::base::{Phase, Time};
 use seedbed_core::trace::{Kind, Payload, Record, Recorder};
 
 use super::injector::Rule;
+use super::options::{Capture, Variant, Worker};
 use super::prepare::Run;
-use super::{RunError, RunOptions};
+use super::{Execution, RunError, Scope};
 use crate::scenario::plan::What;
 use crate::scenario::{Plan, Scenario, Targets};
 use crate::system::DynSystem;
@@ -50,8 +51,8 @@ pub fn main_begins(system: &dyn DynSystem, scenario: &Scenario, seed: u64) -> Re
     let (sender, phases) = mpsc::channel();
     let record = move |record: Record| drop(sender.send((record.payload, record.at_ns)));
     let recorder = Some(Recorder::new(Box::new(record)).only([Kind::Phase]));
-    let run = Run::new(system, scenario, seed, Vec::new())?;
-    run.execute(super::Execution::of_setup(), RunOptions { recorder, ..RunOptions::default() })?;
+    let run = Run::plan(system, scenario, seed, Variant::default(), Worker::default())?;
+    run.execute(Execution { scope: Scope::Start, ..Execution::default() }, Capture { recorder, ..Capture::default() })?;
     Ok(phases.try_iter().find(|(phase, _)| *phase == Payload::Phase(Phase::Main)).map(|(_, at)| at))
 }
 

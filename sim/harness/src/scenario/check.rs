@@ -8,7 +8,6 @@ use seedbed_core::base::failure::{VACUOUS, is_of};
 use seedbed_core::base::message_type::SEPARATOR;
 use seedbed_core::base::{Phase, glob_matches};
 use seedbed_core::fault::Fault;
-use seedbed_linux::program::{system_calls, system_calls_named};
 use toml::{Table, Value};
 
 use super::error::{Diagnostic, ScenarioError, nearest, suggest};
@@ -192,6 +191,8 @@ impl Names<'_> {
     }
 
     fn when(&mut self, when: &When, span: &Range<usize>) {
+        let runtime = self.description.runtime();
+        let system_calls = || runtime.map(|runtime| runtime.system_calls()).unwrap_or_default();
         for awaited in when.awaited() {
             match awaited {
                 Awaited::Event(event) => self.event(event, &when.fields, span),
@@ -199,15 +200,13 @@ impl Names<'_> {
                     self.known("operation", "operations", op, &self.description.ops, self.find(span, Item::Text(op)));
                 }
                 Awaited::Sent(pattern) | Awaited::Delivered(pattern) => self.messages(pattern, span),
-                Awaited::SyscallEntry(_) | Awaited::SyscallExit(_) | Awaited::Function(_)
-                    if self.description.executables.is_empty() =>
-                {
+                Awaited::SyscallEntry(_) | Awaited::SyscallExit(_) | Awaited::Function(_) if runtime.is_none() => {
                     let (key, system) = (awaited.key(), &self.description.name);
                     let problem = Diagnostic::error(format!("`{key}` needs a program"));
                     let problem = problem.at(self.find(span, Item::Key(key))).label(format!("`{system}` runs none"));
                     self.report(problem.help("wait for one of its events or messages instead"));
                 }
-                Awaited::SyscallEntry(name) | Awaited::SyscallExit(name) if system_calls_named(name).is_empty() => {
+                Awaited::SyscallEntry(name) | Awaited::SyscallExit(name) if !system_calls().contains(&name) => {
                     let problem = Diagnostic::error(format!("unknown system call `{name}`"));
                     let problem = problem.at(self.find(span, Item::Text(name))).label("not a simulated system call");
                     self.report(problem.help(suggest(name, "system calls", system_calls())));

@@ -258,7 +258,7 @@ impl Scenario {
     /// usual. Consecutive seeds cycle through four kinds of corner: the lowest values, the highest values, the most
     /// frequent and longest faults, and a random mix. In the first three, all entries are enabled. The text of the
     /// scenario does not change, so `dst` can repeat such a run only from a [frozen
-    /// file](crate::run::RunOptions::freeze).
+    /// file](crate::RunOptions::freeze).
     #[must_use]
     pub fn corners(self) -> Scenario {
         Scenario { choices: Choices::Corner, fixed: None, ..self }

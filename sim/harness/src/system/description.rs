@@ -3,13 +3,14 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use seedbed_core::api::probe::{PROBES, ProbeKind};
 use seedbed_core::base::Phase;
 use seedbed_core::base::collections::{Map, Set};
 use seedbed_core::observation::assertion;
 use seedbed_core::observation::event::{EVENTS, EventKind};
-use seedbed_linux::program::Executable;
+use seedbed_core::programs::{DynExecutable, Runtime};
 use serde::Serialize;
 
 use super::planted::PlantedInfo;
@@ -25,7 +26,7 @@ pub struct Description {
     pub roles: Vec<String>,
     /// The executables that its nodes run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub executables: Vec<Executable>,
+    pub executables: Vec<Arc<dyn DynExecutable>>,
     /// Whether its runs may continue from [snapshots](crate::Manifest::allow_snapshots).
     #[serde(skip)]
     pub(crate) allows_snapshots: bool,
@@ -100,6 +101,11 @@ pub struct EventInfo {
 }
 
 impl Description {
+    /// The layer that runs its programs, if it has any.
+    pub(crate) fn runtime(&self) -> Option<&'static dyn Runtime> {
+        self.executables.first().map(|executable| executable.runtime())
+    }
+
     pub(super) fn add_event(&mut self, kind: &EventKind) {
         let fields = kind.fields.iter().map(|&field| field.into()).collect();
         self.events.push(EventInfo {
@@ -118,7 +124,7 @@ impl Description {
         kinds.values().for_each(|kind| self.add_event(kind));
     }
 
-    /// Any program may have [assertions](seedbed_linux::program#assertions).
+    /// Any program may have assertions of the Antithesis SDK.
     pub(super) fn add_events_of_programs(&mut self) {
         for (name, fields) in assertion::EVENTS.into_iter().filter(|_| !self.executables.is_empty()) {
             let fields = fields.iter().map(|&field| field.into()).collect();

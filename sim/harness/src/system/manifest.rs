@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::path::PathBuf;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use seedbed_core::api::event::{Event, Scope};
@@ -11,7 +12,7 @@ use seedbed_core::api::rpc::Service;
 use seedbed_core::base::{Diagnostic, Phase, message_type};
 use seedbed_core::check::{Check, Finished, ImageCheck, Invariant, Verdict};
 use seedbed_core::kernel::BoxFuture;
-use seedbed_linux::program::Executable;
+use seedbed_core::programs::DynExecutable;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -151,10 +152,10 @@ impl<S: System> Manifest<S> {
         self
     }
 
-    /// Declares an executable that nodes start as a [`Program`](seedbed_linux::program::Program). It is built or
-    /// located before the first run.
-    pub fn executable(&mut self, executable: Executable) -> &mut Self {
-        self.shared.description.executables.push(executable);
+    /// Declares a `seedbed::program::Executable`, which nodes start as a `Program`. It is built or located before the
+    /// first run.
+    pub fn executable(&mut self, executable: impl DynExecutable + 'static) -> &mut Self {
+        self.shared.description.executables.push(Arc::new(executable));
         self
     }
 
@@ -168,7 +169,7 @@ impl<S: System> Manifest<S> {
         self
     }
 
-    /// Declares a file or a directory on the host that programs [mount](seedbed_linux::program::Program::mount). If it
+    /// Declares a file or a directory on the host that programs mount. If it
     /// does not exist, the tools report an error before the first run.
     pub fn mount(&mut self, path: impl Into<PathBuf>) -> &mut Self {
         self.shared.description.mounts.push(path.into());

@@ -86,8 +86,8 @@ pub fn time_out_setup(problem: Diagnostic) {
     }
 }
 
-/// Adds a remark on something that may explain a later failure to [`Report::hints`](crate::Report::hints). It is also
-/// shown with the error of [`refuse`], and with that of a server that does not start.
+/// Adds a remark on something that may explain a later failure to the report's [hints](crate::ProgramsReport::hints).
+/// It is also shown with the error of [`refuse`], and with that of a server that does not start.
 pub fn note_hint(hint: String) {
     world::with(|world| world.host.hints.insert(hint));
 }

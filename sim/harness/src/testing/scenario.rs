@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use super::{Ran, Test, describe, first_failure, quoted};
-use crate::run::{RunOptions, run, validate};
+use crate::run::options::RunOptions;
+use crate::run::{run, validate};
 use crate::scenario::Scenario;
 use crate::system::DynSystem;
 

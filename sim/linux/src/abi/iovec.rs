@@ -2,7 +2,7 @@
 //!
 //! The same code serves read(2), which has one buffer, and readv(2), which has an array of them.
 
-use platform::loader::Memory;
+use loader::Memory;
 
 use super::errno::{EFAULT, EINVAL};
 use super::{Ptr, Result, require};

@@ -1,7 +1,7 @@
 //! The structures of signals: `sigset_t`, `struct sigaction`, `siginfo_t` and `struct sigevent`.
 
 use libc::{SIG_DFL, SIGKILL, SIGSTOP};
-use platform::loader::Fault;
+use loader::Fault;
 use zerocopy::FromZeros;
 
 use super::{USER, names, structures};

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use platform::loader::{
+use loader::{
     AccessFilter, AddressSpace, Exec, Functions, LoadError, MappedFile, SLOTS, Sanitizer, Selection, SiteFilter,
 };
 pub(crate) use script::MAX_SCRIPTS;

@@ -16,7 +16,7 @@ mod slices;
 
 use std::rc::Rc;
 
-use platform::loader::{LoadError, STACK};
+use loader::{LoadError, STACK};
 use seedbed_core::devices::disk::Follow;
 use seedbed_core::trace::OutputStream;
 use seedbed_core::world;

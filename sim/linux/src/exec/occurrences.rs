@@ -17,8 +17,9 @@ use crate::syscalls::paths_in;
 #[cold]
 pub(super) fn watched_call(thread: &Thread, call: Sysno, args: [usize; 6]) -> Option<SeenCall> {
     let name = call.name();
-    let (is_watched, needs_paths) =
-        world::with(|world| (world.listeners.watch.syscalls.contains(&name), world.listeners.watch.paths));
+    let (is_watched, needs_paths) = world::with(|world| {
+        (world.listeners.watch.syscalls.iter().any(|call| call == name), world.listeners.watch.paths)
+    });
     // The calls of the dynamic linker depend on the host.
     if !is_watched || thread.is_in_linker() {
         return None;

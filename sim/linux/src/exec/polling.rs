@@ -13,7 +13,7 @@
 
 use std::collections::BTreeSet;
 
-use platform::loader::PAGE;
+use loader::PAGE;
 use seedbed_core::trace::digest::hash_bytes;
 
 use crate::abi::errno::EAGAIN;

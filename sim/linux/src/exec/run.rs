@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::task::Poll;
 
-use platform::loader::{Breakpoint, Counters, Fault, TestEvent, Trap};
+use loader::{Breakpoint, Counters, Fault, TestEvent, Trap};
 use seedbed_core::api::task;
 use seedbed_core::kernel::{CALL_STEPS, Site, Slice};
 use seedbed_core::observation::occurrence::Occurrence;
@@ -101,7 +101,8 @@ async fn run(thread: &Thread) {
             Trap::FirstCall => {
                 let name = memory.space().and_then(|space| space.function_at(thread.context().instruction()));
                 let name = name.expect("the thread has stopped at the entry of a function");
-                occurrences::announce(thread, Occurrence::FirstCall(&name), &mut slices).await;
+                let call = Occurrence::FirstCall { name: &name, short_name: loader::short_name(&name) };
+                occurrences::announce(thread, call, &mut slices).await;
             }
             Trap::Spin => {
                 let instruction = thread.context().instruction();

@@ -10,7 +10,7 @@ use std::rc::{Rc, Weak};
 use std::task::Waker;
 
 use libc::{EPOLLET, EPOLLEXCLUSIVE, EPOLLONESHOT};
-use platform::loader::Memory;
+use loader::Memory;
 use seedbed_core::base::wait_queue::{ERR, Events, HUP, IN, OUT, WaitQueue, Watcher};
 
 use super::OpenFile;

@@ -11,7 +11,7 @@ use std::os::unix::fs::FileExt;
 use std::rc::Rc;
 
 use libc::{F_SEAL_FUTURE_WRITE, F_SEAL_GROW, F_SEAL_SEAL, F_SEAL_SHRINK, F_SEAL_WRITE, S_IFMT, S_IFREG};
-use platform::loader::{LoadError, PAGE};
+use loader::{LoadError, PAGE};
 use seedbed_core::api::fs::Metadata;
 use seedbed_core::api::time::wall_clock;
 use seedbed_core::base::Errno;

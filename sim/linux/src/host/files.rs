@@ -15,14 +15,14 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::{fs, io};
 
-use platform::loader::{LoadError, MappedFile};
+use loader::{LoadError, MappedFile};
 use seedbed_core::base::Errno;
 use seedbed_core::devices::disk::{path_from_bytes, path_to_bytes};
 use seedbed_core::world::progress::Busy;
 use seedbed_core::world::{self, Passthrough};
 use twox_hash::XxHash3_128;
 
-/// Where the paths of the host are looked up: the fields of [`Executables`](crate::program::Executables).
+/// Where the paths of the host are looked up: the fields of [`Executables`](seedbed_core::programs::Executables).
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Root {
     /// The directory that holds a copy of the host's files, and stands in for `/`.
@@ -130,7 +130,7 @@ impl File {
         if let Some(path) = &self.path {
             match self.hash()? {
                 Some(hash) => {
-                    world::try_with(|world| world.host.files.note_read(path, hash));
+                    world::try_with(|world| world.host.files.note_read(path, &format!("{hash:032x}")));
                 }
                 None => world::host::fail_not_copied(path),
             }
@@ -338,5 +338,5 @@ pub(crate) fn preloaded_library() -> Option<File> {
 /// An empty file in the host's memory.
 pub(crate) fn memory_file() -> io::Result<fs::File> {
     let _passthrough = Passthrough::begin();
-    platform::loader::mutable_memory_file()
+    loader::mutable_memory_file()
 }

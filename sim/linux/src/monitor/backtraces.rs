@@ -1,6 +1,6 @@
 //! Describes the threads of a program for failures and for the trace: their backtraces, and what they are waiting for.
 
-use platform::loader::{Context, Frame, GOROOT, is_generated};
+use loader::{Context, Frame, GOROOT, is_generated};
 use seedbed_core::base::Time;
 use seedbed_core::base::failure::short;
 use seedbed_core::trace::{Kind, Payload, Preemption};

@@ -12,7 +12,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use platform::loader::Goroutine;
+use loader::Goroutine;
 use seedbed_core::api::node;
 use seedbed_core::base::FailureKind;
 use seedbed_core::world;

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use platform::loader::Frame;
+use loader::Frame;
 use seedbed_core::api::node;
 use seedbed_core::base::failure::{ProcessEnd, ProgramFailure};
 use seedbed_core::base::{Failure, FailureKind, Time};

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use platform::loader::{Frame, Goroutine};
+use loader::{Frame, Goroutine};
 use seedbed_core::trace::{Goroutines, Kind, Payload};
 use seedbed_core::world::progress::Busy;
 use seedbed_core::world::{self, Passthrough};

@@ -8,7 +8,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use platform::loader::Goroutine;
+use loader::Goroutine;
 use seedbed_core::api::{task, time};
 use seedbed_core::world;
 

@@ -6,7 +6,7 @@
 //! its stack holds a pointer to a `core::panic::Location` with the same contents. A program that merely prints these
 //! words has no such pointer.
 
-use platform::loader::Frame;
+use loader::Frame;
 use seedbed_core::base::failure::{ProgramFailure, short};
 
 use super::backtraces::{self, is_file_of_std, is_own, show};

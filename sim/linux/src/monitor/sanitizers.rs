@@ -3,7 +3,7 @@
 //! A sanitizer may let its program go on, or exit with an ordinary code. So a report fails the node as soon as its
 //! thread has written it. Only the output of an executable that was built with a sanitizer is read.
 
-use platform::loader::Sanitizer;
+use loader::Sanitizer;
 use seedbed_core::base::failure::ProgramFailure;
 
 use super::failures::{fail_node_without_output, shown_line};

@@ -2,7 +2,7 @@
 //! node if the node has one, and otherwise from anywhere on the host. With a root directory, it sees only what the
 //! program sees. A generated `/etc/ld.so.preload` makes it load the simulator's preloaded library.
 
-use platform::loader::Sanitizer;
+use loader::Sanitizer;
 use seedbed_core::devices::disk::{Entry, Follow};
 
 use super::generated::OWN_EXECUTABLE;

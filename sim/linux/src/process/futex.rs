@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::task::Waker;
 
 use libc::{FUTEX_OWNER_DIED, FUTEX_TID_MASK, FUTEX_WAITERS};
-use platform::loader::SpaceId;
+use loader::SpaceId;
 
 use super::{Process, Thread};
 use crate::abi::{Ptr, Result};

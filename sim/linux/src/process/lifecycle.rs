@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use platform::loader::{AddressSpace, Context, MappedFile};
+use loader::{AddressSpace, Context, MappedFile};
 use seedbed_core::base::wait_queue::ANY;
 use seedbed_core::trace::Kind;
 use seedbed_core::world;

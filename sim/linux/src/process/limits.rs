@@ -26,7 +26,7 @@ impl Default for Limits {
         let both = |limit| Rlimit { soft: limit, hard: limit };
         Limits(std::array::from_fn(|resource| {
             Cell::new(match resource as u32 {
-                libc::RLIMIT_STACK => Rlimit { soft: platform::loader::STACK as u64, hard: RLIM_INFINITY },
+                libc::RLIMIT_STACK => Rlimit { soft: loader::STACK as u64, hard: RLIM_INFINITY },
                 libc::RLIMIT_CORE => Rlimit { soft: 0, hard: RLIM_INFINITY },
                 libc::RLIMIT_NOFILE => both(MAX_DESCRIPTORS),
                 libc::RLIMIT_SIGPENDING => both(MAX_QUEUED_SIGNALS),

@@ -14,7 +14,7 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use libc::{PROT_READ, PROT_WRITE};
-use platform::loader::PAGE;
+use loader::PAGE;
 use seedbed_core::api::fs;
 
 use crate::fd::{Object, OpenFile};

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use libc::PROT_WRITE;
-use platform::loader::{self, AddressSpace, LoadError, MapRequest, Memory, PAGE, Source};
+use loader::{self, AddressSpace, LoadError, MapRequest, Memory, PAGE, Source};
 use seedbed_core::base::Errno;
 use seedbed_core::world::{self, Passthrough};
 

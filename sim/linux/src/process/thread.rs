@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::rc::{Rc, Weak};
 use std::task::{Poll, Waker};
 
-use platform::loader::{Context, Memory, Plain};
+use loader::{Context, Memory, Plain};
 use seedbed_core::api::task::AbortHandle;
 use seedbed_core::world;
 

@@ -51,10 +51,10 @@ impl Workspace {
             PASS.join("' '")
         );
         // Cargo does not rebuild when the wrapper or the object file changes, so each version has its own directory.
-        let version = hash_bytes(&[wrapper.as_bytes(), platform::loader::ATOMICS_OBJECT].concat()) as u32;
+        let version = hash_bytes(&[wrapper.as_bytes(), loader::ATOMICS_OBJECT].concat()) as u32;
         let target = Path::new(metadata["target_directory"].as_str().unwrap_or("target"));
         let target = target.join(format!("programs/{version:08x}"));
-        for (name, bytes) in [("atomics.o", platform::loader::ATOMICS_OBJECT), ("wrapper", wrapper.as_bytes())] {
+        for (name, bytes) in [("atomics.o", loader::ATOMICS_OBJECT), ("wrapper", wrapper.as_bytes())] {
             write_once(&target.join(name), bytes).map_err(|error| format!("{}: {error}", target.display()))?;
         }
 

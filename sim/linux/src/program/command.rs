@@ -7,14 +7,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use libc::{SIGKILL, SIGTERM};
-use platform::loader::LoadError;
+use loader::LoadError;
 use seedbed_core::api::{event, node, time};
 use seedbed_core::base::failure::ProgramFailure;
 use seedbed_core::base::{Failure, FailureKind};
+use seedbed_core::programs::Executables;
 use seedbed_core::trace::OutputStream;
 use seedbed_core::world::{self, Crash};
 
-use super::Executables;
 use super::executable::file_name;
 use crate::abi::INIT;
 use crate::abi::signal::{SigInfo, set_of};

@@ -1,13 +1,14 @@
-//! Executables: where they come from, and the table of those that runs can start.
+//! Executables: where they come from, and how the harness reaches this crate through them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 
+use seedbed_core::programs::{CodeMap, DynExecutable, ExecutableError, Executables, Runtime};
 use serde::{Deserialize, Serialize};
 
 use super::GoCommand;
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
+use crate::binfmt::watched_functions;
 use crate::process::Spawn;
 
 /// An executable that the nodes of a system run. Declare it with `Manifest::executable`.
@@ -31,50 +32,6 @@ enum Source {
     Installed(PathBuf),
     /// A root directory, and a name or a path within it.
     InRoot(PathBuf, PathBuf),
-}
-
-/// An executable cannot be built, found or loaded. The message explains how to fix the problem.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct ExecutableError(pub(super) String);
-
-/// The executables that the runs of this process can start.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Executables {
-    /// The absolute path of each executable, by name.
-    pub paths: BTreeMap<String, PathBuf>,
-    /// The directory from which relative [mount](super::Program::mount) paths are resolved. It is the working directory
-    /// of the process that prepared the executables.
-    pub directory: PathBuf,
-    /// A directory that stands in for `/` when executables, libraries and mounted directories are looked up. If it
-    /// contains copies of a run's `Report::host_files`, that run can be replayed on another host.
-    pub root: Option<PathBuf>,
-    /// The `Report::unread_files` of the run that is being replayed. There are no copies of these files, but programs
-    /// see them with the given lengths. Reading one of them stops the run with an error.
-    pub unread: Arc<BTreeMap<PathBuf, u64>>,
-    /// The `Report::file_times` of the run that is being replayed. Programs see these times instead of the modification
-    /// times of the copies.
-    pub modified: Arc<BTreeMap<PathBuf, i64>>,
-    /// The `Report::host_links` of the run that is being replayed.
-    pub links: Arc<BTreeMap<PathBuf, PathBuf>>,
-    /// The files of the replayed run that their owner has permission to execute.
-    pub runnable: Arc<BTreeSet<PathBuf>>,
-    /// The directories whose entries are unknown. Looking into one of them stops the run with an error.
-    pub unlisted: Arc<BTreeSet<PathBuf>>,
-}
-
-static PROVIDED: LazyLock<Mutex<Executables>> = LazyLock::new(Mutex::default);
-
-impl Executables {
-    /// Returns the executables that have been provided or prepared so far.
-    pub fn provided() -> Executables {
-        PROVIDED.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    /// Replaces the executables of this process with these. A run prepares only the executables that are not included.
-    pub fn provide(self) {
-        *PROVIDED.lock().unwrap_or_else(PoisonError::into_inner) = self;
-    }
 }
 
 impl Executable {
@@ -128,11 +85,6 @@ impl Executable {
         &self.name
     }
 
-    /// Returns whether [`prepare`](Executable::prepare) builds the executable, which may take minutes.
-    pub fn is_built(&self) -> bool {
-        !matches!(self.source, Source::Installed(_) | Source::InRoot(..))
-    }
-
     /// Builds or locates the executable, and returns its path with symbolic links resolved. The work is done only once
     /// per process, and runs can then start the executable by name. Call this method outside a run.
     ///
@@ -140,7 +92,7 @@ impl Executable {
     ///
     /// Fails if the executable does not build, is not installed, or cannot be loaded on this host.
     pub fn prepare(&self) -> Result<PathBuf, ExecutableError> {
-        // Builds have a lock of their own. Holding that of `PROVIDED` would block the runs on other threads.
+        // Builds have a lock of their own. Holding that of the table would block the runs on other threads.
         static PREPARING: Mutex<()> = Mutex::new(());
         let known = || Executables::provided().paths.remove(&self.name);
         if let Some(path) = known() {
@@ -152,16 +104,12 @@ impl Executable {
             Some(path) => path,
             None => self.locate()?,
         };
-
-        let mut provided = PROVIDED.lock().unwrap_or_else(PoisonError::into_inner);
-        provided.paths.insert(self.name.clone(), path.clone());
-        provided.directory = std::env::current_dir().unwrap_or_default();
+        Executables::add(&self.name, &path);
         Ok(path)
     }
 
-    #[cfg(all(target_os = "linux", target_env = "gnu"))]
     fn locate(&self) -> Result<PathBuf, ExecutableError> {
-        platform::loader::check_platform().map_err(|error| ExecutableError(error.to_string()))?;
+        loader::check_platform().map_err(|error| ExecutableError(error.to_string()))?;
         let path = match &self.source {
             Source::Cargo(directory, bin) => super::cargo::build(directory, bin)?,
             Source::Tests(directory, flags) => {
@@ -185,16 +133,59 @@ impl Executable {
         // Libraries are searched beside the file itself, not beside a link to it.
         check(Spawn { path: path.canonicalize().unwrap_or(path), ..Spawn::default() })
     }
+}
 
-    #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
-    fn locate(&self) -> Result<PathBuf, ExecutableError> {
-        let help = "use such a host, or a container on one";
-        Err(ExecutableError(format!("the program `{}` needs Linux with glibc on x86-64: {help}", self.name)))
+impl DynExecutable for Executable {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn to_json(&self) -> serde_json::Value {
+        // JSON cannot hold a path that is not UTF-8.
+        serde_json::to_value(self).unwrap_or_else(|_| format!("{self:?}").into())
+    }
+
+    fn is_built(&self) -> bool {
+        !matches!(self.source, Source::Installed(_) | Source::InRoot(..))
+    }
+
+    fn prepare(&self) -> Result<PathBuf, ExecutableError> {
+        Executable::prepare(self)
+    }
+
+    fn runtime(&self) -> &'static dyn Runtime {
+        &Linux
     }
 }
 
+/// This crate, as the harness knows it.
+struct Linux;
+
+impl Runtime for Linux {
+    fn system_calls(&self) -> Vec<&'static str> {
+        crate::syscalls::names().collect()
+    }
+
+    fn has_function(&self, name: &str, is_prefix: bool) -> bool {
+        let Some(functions) = watched_functions() else { return true };
+        if is_prefix { functions.is_prefix_found(name) } else { functions.is_found(name) }
+    }
+
+    fn functions(&self) -> Vec<String> {
+        watched_functions().iter().flat_map(|functions| functions.known_names()).collect()
+    }
+}
+
+/// Reads the symbols and the line tables of an executable. Call this function outside a run.
+///
+/// # Errors
+///
+/// Fails if the file cannot be read.
+pub fn code_map(executable: &Path) -> io::Result<CodeMap> {
+    Ok(loader::MappedFile::open(executable)?.code_map())
+}
+
 /// Checks that a program can be loaded, and returns the path of its executable on the host.
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 fn check(program: Spawn) -> Result<PathBuf, ExecutableError> {
     let checked = crate::binfmt::set_up(program).and_then(|tree| {
         crate::binfmt::Invocation::of_program(&tree)?.linker(&tree)?;

@@ -5,7 +5,8 @@ use std::io;
 
 use seedbed_core::api::fs;
 use seedbed_core::devices::disk::{Caller, Disk, Follow, ROOT};
-use seedbed_core::world::{self, host::HostFiles};
+use seedbed_core::programs::HostFiles;
+use seedbed_core::world;
 
 use crate::host::files::to_text;
 

@@ -250,32 +250,24 @@
 //! - A node can have at most 512 processes, and a mapping at most 20 TiB.
 //! - The maximum file size is 16 GiB.
 //! - A digest is reproducible only with the same executables, libraries and other files of the host that the run has
-//!   read. See `Report::host_files`.
+//!   read. See [`HostFiles`](seedbed_core::programs::HostFiles).
 //! - A host process can execute only one run with programs at a time, because programs are loaded at fixed addresses.
 //!   Other runs wait for their turn.
 
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod cargo;
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod command;
 mod debugger;
 mod executable;
 mod go;
 mod go_helpers;
 mod image;
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod test_target;
 mod tool;
-mod triggers;
 
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub use command::{Child, MainProcessKilled, Program};
-pub use debugger::{RunningThread, running_thread, stop_debugger};
-pub use executable::{Executable, ExecutableError, Executables};
+pub use debugger::{running_thread, stop_debugger};
+pub use executable::{Executable, code_map};
 pub use go::{GoCommand, GoPackage, scratch_directory};
 pub use image::DiskImage;
-pub use platform::code::{BlockLine, CodeMap, CodeMeter, MappedFunction, ReachedBlocks, ReachedCode, SourceFile};
-pub use platform::processor::describe as processor;
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
+pub use seedbed_core::programs::ExecutableError;
 pub use test_target::TestTarget;
-pub use triggers::{function_has_prefix, functions_unless_found, prefix_in, system_calls, system_calls_named};

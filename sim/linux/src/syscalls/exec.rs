@@ -4,7 +4,7 @@
 //! continues after any error.
 
 use libc::{AT_EMPTY_PATH, AT_SYMLINK_NOFOLLOW, O_RDONLY, S_IFLNK, S_IFMT};
-use platform::loader::{LoadError, MAX_ARGUMENTS, PAGE};
+use loader::{LoadError, MAX_ARGUMENTS, PAGE};
 use seedbed_core::base::Errno;
 use seedbed_core::devices::disk::Follow;
 use seedbed_core::world;

@@ -5,7 +5,7 @@
 use libc::{
     MAP_ANONYMOUS, MAP_PRIVATE, MREMAP_FIXED, MREMAP_MAYMOVE, MS_ASYNC, MS_INVALIDATE, MS_SYNC, PROT_READ, PROT_WRITE,
 };
-use platform::loader::{Area, Backing, MapRequest, OnFork, PAGE, Source};
+use loader::{Area, Backing, MapRequest, OnFork, PAGE, Source};
 
 use crate::abi::errno::*;
 use crate::abi::iovec::USER_SPACE_END;

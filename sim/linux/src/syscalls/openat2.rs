@@ -7,7 +7,7 @@ use libc::{
     O_CLOEXEC, O_CREAT, O_DIRECTORY, O_EXCL, O_NOFOLLOW, O_PATH, O_TMPFILE, RESOLVE_BENEATH, RESOLVE_CACHED,
     RESOLVE_IN_ROOT, RESOLVE_NO_MAGICLINKS, RESOLVE_NO_SYMLINKS, RESOLVE_NO_XDEV,
 };
-use platform::loader::PAGE;
+use loader::PAGE;
 use seedbed_core::devices::disk::Follow;
 
 use super::open::{KNOWN_FLAGS, open_path};

@@ -5,7 +5,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use libc::{IPC_CREAT, IPC_EXCL, IPC_PRIVATE, PROT_READ, PROT_WRITE, R_OK, SHM_RDONLY, SHM_REMAP, W_OK};
-use platform::loader::{MapRequest, PAGE};
+use loader::{MapRequest, PAGE};
 
 use crate::abi::errno::*;
 use crate::abi::types::SegmentStatus;

@@ -1,7 +1,7 @@
 //! The calls that send signals, wait for them, and set their actions and masks.
 
 use libc::{SI_TKILL, SI_USER};
-use platform::loader::SignalStack;
+use loader::SignalStack;
 use seedbed_core::base::wait_queue::IN;
 
 use super::events::DESCRIPTOR_FLAGS;

@@ -1,8 +1,5 @@
 //! The functions and source lines to which the blocks of an executable belong.
 
-use std::io;
-use std::path::Path;
-
 use serde::{Deserialize, Serialize};
 
 /// The functions and source lines of an executable, with the numbers of their blocks.
@@ -53,18 +50,4 @@ pub struct BlockLine {
     pub line: u32,
     /// The number of the block.
     pub block: u32,
-}
-
-impl CodeMap {
-    /// Reads the symbols and the line tables of an executable. Call this function outside a run.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the file cannot be read, or if this platform runs no programs.
-    pub fn read(path: &Path) -> io::Result<CodeMap> {
-        #[cfg(all(target_os = "linux", target_env = "gnu"))]
-        return crate::elf::MappedFile::open(path).map(|file| file.code_map());
-        #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
-        return Err(io::Error::other(format!("`{}` can be read only on Linux with glibc", path.display())));
-    }
 }

@@ -1,10 +1,8 @@
 //! The state of a measurement, which outlives each run.
 
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-use std::sync::{Arc, Mutex, PoisonError};
+use std::any::Any;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-use super::OneShots;
 use super::ReachedCode;
 
 /// Notes which blocks of their executables some runs reach, without changing these runs.
@@ -13,25 +11,28 @@ use super::ReachedCode;
 /// measured, and neither are executables that exist only on the disk of a node.
 #[derive(Default)]
 pub struct CodeMeter {
-    /// The breakpoints of each executable that has been started.
-    #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    pub(crate) executables: Mutex<Vec<Arc<OneShots>>>,
+    executables: Mutex<Vec<Arc<dyn Measured>>>,
+}
+
+/// The breakpoints with which the loader measures one executable.
+pub trait Measured: Any + Send + Sync {
+    /// Returns the blocks that have been hit.
+    fn reached(&self) -> ReachedCode;
 }
 
 impl CodeMeter {
     /// Returns the blocks that all runs with this meter have reached so far.
-    #[cfg(all(target_os = "linux", target_env = "gnu"))]
     pub fn reached(&self) -> ReachedCode {
         let mut all = ReachedCode::default();
-        for executable in self.executables.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+        for executable in self.executables().iter() {
             all.add(executable.reached());
         }
         all
     }
 
-    /// Returns no blocks, because this platform runs no programs.
-    #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
-    pub fn reached(&self) -> ReachedCode {
-        ReachedCode::default()
+    /// Locks the list of the executables that have been started, to which the loader adds.
+    #[doc(hidden)]
+    pub fn executables(&self) -> MutexGuard<'_, Vec<Arc<dyn Measured>>> {
+        self.executables.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

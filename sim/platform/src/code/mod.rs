@@ -8,18 +8,13 @@
 //! | `meter` | a [`CodeMeter`], which notes the blocks that runs reach |
 //! | `reached` | the sets of these blocks, which add up in any order |
 //! | `map` | a [`CodeMap`], which relates the blocks to functions and source lines |
-//! | `measure` | finds the blocks of an executable, and gives each a breakpoint |
 //!
-//! The public types exist on every platform.
+//! The loader of programs finds the blocks, and gives each a breakpoint.
 
 mod map;
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-mod measure;
 mod meter;
 mod reached;
 
 pub use map::{BlockLine, CodeMap, MappedFunction, SourceFile};
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-pub(crate) use measure::{OneShot, OneShots};
-pub use meter::CodeMeter;
+pub use meter::{CodeMeter, Measured};
 pub use reached::{ReachedBlocks, ReachedCode};

@@ -19,7 +19,7 @@ pub struct ReachedBlocks {
     /// The path of the executable on the host. Of several paths with the same contents, it is the first in sort order.
     pub path: PathBuf,
     /// One bit for each block.
-    pub(crate) bits: Vec<u64>,
+    pub bits: Vec<u64>,
 }
 
 impl ReachedCode {

@@ -69,7 +69,9 @@ fn a_deadlock_names_each_thread_and_its_backtrace() {
 #[test]
 fn two_executables_of_one_name_are_an_error() {
     let mut description = seedbed::system::Description::default();
-    description.executables.extend(["/old/server", "/new/server"].map(Executable::installed));
+    for path in ["/old/server", "/new/server"] {
+        description.executables.push(std::sync::Arc::new(Executable::installed(path)));
+    }
     assert_eq!(description.errors(), ["two executables are named `server`, so only the first would run: rename one"]);
 }
 

@@ -7,11 +7,7 @@ use super::toy::{run, scenario};
 /// Isolates some nodes for half a second.
 fn isolating(nodes: &str, expect: &str) -> Report {
     let fault = format!("[[fault]]\nname = 'cut'\nat = '200ms'\nfor = '500ms'\ndo = {{ isolate = '{nodes}' }}");
-    run(
-        &scenario("", "", &format!("{fault}\n[expect.run]\n{expect}")),
-        1,
-        RunOptions { freeze: true, ..RunOptions::default() },
-    )
+    run(&scenario("", "", &format!("{fault}\n[expect.run]\n{expect}")), 1, RunOptions::default().freeze(true))
 }
 
 fn signature(report: &Report) -> Option<&str> {

@@ -150,7 +150,7 @@ fn frozen_again(report: &Report) -> Report {
     let text = report.frozen.as_ref().expect("it was asked for");
     let frozen = Scenario::parse("frozen.toml", text).unwrap_or_else(|error| panic!("{error}\n{text}"));
     // The seed and the planted bugs come from the file.
-    run(&frozen, 4711, RunOptions { freeze: true, ..RunOptions::default() })
+    run(&frozen, 4711, RunOptions::default().freeze(true))
 }
 
 /// A frozen file has a `bridge` as its partition, which does not name the node between the sides.
@@ -174,8 +174,7 @@ fn replay_all(run_table: &str, planted: &[&str], seeds: std::ops::Range<u64>) ->
     let scenario = scenario("", run_table, &format!("{RULES}{AIMED_RULES}"));
     let planted: Vec<String> = planted.iter().map(|&name| name.to_owned()).collect();
     let each = seeds.map(|seed| {
-        let report =
-            run(&scenario, seed, RunOptions { planted: planted.clone(), freeze: true, ..RunOptions::default() });
+        let report = run(&scenario, seed, RunOptions::default().planted(&planted).freeze(true));
         let replay = frozen_again(&report);
         same_run(&report, &replay);
         report
@@ -256,7 +255,7 @@ fn in_an_edited_file_each_fault_fires_at_its_time() {
     let scenario = scenario("", "", RULES);
     let (mut exactly, mut late) = (0, 0);
     for seed in 0..8 {
-        let report = run(&scenario, seed, RunOptions { freeze: true, ..RunOptions::default() });
+        let report = run(&scenario, seed, RunOptions::default().freeze(true));
         assert_eq!(report.failure, None);
         let text = report.frozen.as_deref().unwrap();
         let tables: Vec<&str> = text.split("\n[[fault]]\n").collect();
@@ -384,7 +383,7 @@ fn so_has_one_with_edges() {
     let scenario = scenario("", "buggify = true\nmax_down = \"all\"", EDGES);
     let mut seen = BTreeSet::new();
     for seed in 0..60 {
-        let report = run(&scenario, seed, RunOptions { freeze: true, ..RunOptions::default() });
+        let report = run(&scenario, seed, RunOptions::default().freeze(true));
         same_run(&report, &frozen_again(&report));
         seen.extend(
             report.faults.iter().filter_map(|line| Some(line.split_once("s ")?.1.split_once(": ")?.0.to_owned())),
@@ -409,7 +408,7 @@ fn so_has_one_whose_expectations_are_about_rules() {
         ("\"fault.refused\" = 99", false),
     ] {
         let scenario = scenario("", "", &format!("{rules}[expect.run]\n{expected}"));
-        let report = run(&scenario, 1, RunOptions { freeze: true, ..RunOptions::default() });
+        let report = run(&scenario, 1, RunOptions::default().freeze(true));
         assert_eq!(report.failure.is_none(), met, "{:?}", report.failure);
         let replay = frozen_again(&report);
         let signature = |report: &Report| report.failure.as_ref().map(|failure| failure.signature.clone());
@@ -422,7 +421,7 @@ fn so_has_one_whose_expectations_are_about_rules() {
 fn what_was_not_written_down_is_written_out() {
     let text = "[system]\nname = \"toy\"\n[[fault]]\nat = \"1s\"\nfor = \"1s\"\ndo = { crash = \"server-0\" }\n";
     let original = Scenario::parse("short.toml", text).unwrap_or_else(|error| panic!("{error}"));
-    let report = run(&original, 1, RunOptions { freeze: true, ..RunOptions::default() });
+    let report = run(&original, 1, RunOptions::default().freeze(true));
     let frozen = report.frozen.as_deref().expect("it was asked for");
     let workload = "[[workload]]\nname = \"load\"\n";
     for written in [workload, "main = \"6s\"\n", "quiet = \"15s\"\n", "servers = 3\n", "batch = 1\n"] {

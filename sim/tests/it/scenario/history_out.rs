@@ -11,7 +11,7 @@ fn the_history_is_all_operations_as_text() {
     let scenario = scenario("", "", RULES);
     let without = run(&scenario, 3, RunOptions::default());
     assert_eq!(without.history, None);
-    let mut with = run(&scenario, 3, RunOptions { history: true, ..RunOptions::default() });
+    let mut with = run(&scenario, 3, RunOptions::default().history(true));
     let lines: Vec<Line> = with.history.take().expect("it was asked for");
     assert_eq!(with, without, "nothing else is different");
 

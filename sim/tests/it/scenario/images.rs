@@ -82,8 +82,7 @@ fn scenario(tables: &str) -> Scenario {
 }
 
 fn run(tables: &str, bugs: &[&str]) -> Report {
-    let planted = bugs.iter().map(|&bug| bug.to_owned()).collect();
-    seedbed::run(&Log, &scenario(tables), 1, RunOptions { planted, freeze: true, ..RunOptions::default() }).unwrap()
+    seedbed::run(&Log, &scenario(tables), 1, RunOptions::default().planted(bugs).freeze(true)).unwrap()
 }
 
 #[test]
@@ -227,7 +226,7 @@ fn a_failing_image_is_a_loss_and_passes_if_it_loses_nothing() {
         let report = run(IMAGES, &[bug]);
         assert_eq!(report.first_loss_ns, Some(report.failure.unwrap().at_ns));
     }
-    let options = RunOptions { planted: vec!["log.no-sync".to_owned()], lossless: true, ..RunOptions::default() };
+    let options = RunOptions::default().planted(["log.no-sync"]).lossless(true);
     assert_eq!(seedbed::run(&Log, &scenario(IMAGES), 1, options).unwrap().failure, None);
 }
 

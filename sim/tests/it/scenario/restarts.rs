@@ -29,7 +29,7 @@ fn a_correct_server_passes_on_all_states_and_the_report_is_of_the_first_executio
     static CALLS: AtomicU64 = AtomicU64::new(0);
     let on_image = || _ = CALLS.fetch_add(1, Ordering::Relaxed);
     let more = "states = 100\n[expect.run]\nops_ok = 4\n'images.complete' = 1";
-    let report = run_with("nothing", more, RunOptions { on_image: Some(on_image), ..RunOptions::default() });
+    let report = run_with("nothing", more, RunOptions::default().on_progress(on_image));
     let ([states, ..], opened) = (enumerated(&report), report.counters["images.opened"]);
     assert_eq!((&report.failure, &report.faults, enumerated(&report)), (&None, &vec![], [states, 0, 1]));
     assert!(states > 10 && opened > states && opened == CALLS.load(Ordering::Relaxed), "{states} {opened}");
@@ -56,7 +56,7 @@ fn only_the_failing_execution_is_traced_and_it_can_be_frozen() {
                 [[fault]]\nat = '250ms'\nfor = '1ms'\ndo = { crash = 'server' }";
     let (sender, records) = mpsc::channel();
     let recorder = Recorder::new(Box::new(move |record: Record| _ = sender.send(record.text))).only([Kind::Phase]);
-    let options = RunOptions { recorder: Some(recorder), freeze: true, ..RunOptions::default() };
+    let options = RunOptions::default().recorder(recorder).freeze(true);
     let mut traced = run_with("waiting", more, options);
     let frozen = Scenario::parse("frozen.toml", &traced.frozen.take().unwrap()).unwrap();
     assert_eq!(Vec::from_iter(records.try_iter()), ["main", "heal", "final"]);

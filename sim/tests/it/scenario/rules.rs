@@ -16,7 +16,7 @@ fn recorded_with(seed: u64, system: &str, run_table: &str, rules: &str) -> (Vec<
     let records: Arc<Mutex<Vec<Record>>> = Arc::default();
     let sink = records.clone();
     let recorder = Some(Recorder::new(Box::new(move |record| sink.lock().unwrap().push(record))));
-    let report = run(&scenario(system, run_table, rules), seed, RunOptions { recorder, ..RunOptions::default() });
+    let report = run(&scenario(system, run_table, rules), seed, RunOptions::default().recorder(recorder));
     let records = std::mem::take(&mut *records.lock().unwrap());
     (records, report)
 }
@@ -79,8 +79,7 @@ fn a_client_that_went_down_works_again_where_the_workload_says_so() {
             "[system]\nname = \"toy\"\nclients = 1\n[run]\nmain = \"3s\"\nmax_down = \"all\"\n[[workload]]\nname = \"load\"\n{}",
             rules(restart)
         );
-        let report =
-            run(&Scenario::parse("toy.toml", &text).unwrap(), 1, RunOptions { freeze: true, ..RunOptions::default() });
+        let report = run(&Scenario::parse("toy.toml", &text).unwrap(), 1, RunOptions::default().freeze(true));
         assert_eq!(report.failure, None);
         let frozen = Scenario::parse("frozen.toml", report.frozen.as_deref().unwrap()).unwrap();
         assert_eq!(run(&frozen, 7, RunOptions::default()).world, report.world, "frozen");
@@ -375,8 +374,7 @@ fn buggify_needs_leave_and_planted_bugs_need_to_be_asked_for() {
     let counts = |run_table: &str, planted: &[&str]| -> BTreeMap<&str, Vec<u64>> {
         let scenario = scenario("", run_table, "");
         let planted: Vec<String> = planted.iter().map(|&name| name.to_owned()).collect();
-        let counters =
-            |seed| run(&scenario, seed, RunOptions { planted: planted.clone(), ..RunOptions::default() }).counters;
+        let counters = |seed| run(&scenario, seed, RunOptions::default().planted(&planted)).counters;
         let all_counters: Vec<_> = (0..40).map(counters).collect();
         let of = |name: &str| all_counters.iter().map(|counters| counters.get(name).copied().unwrap_or(0)).collect();
         BTreeMap::from([("buggify", of("buggify.fired")), ("planted", of("planted"))])

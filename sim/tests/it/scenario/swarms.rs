@@ -288,8 +288,7 @@ fn a_target_limits_a_kind_of_fault_to_its_nodes() {
 #[test]
 fn a_restarted_client_goes_on_as_another_process() {
     let scenario = Scenario::parse("idle.toml", &text("", &only("client_restarts", "true"))).unwrap();
-    let run =
-        |seed| seedbed::run(&Idle, &scenario, seed, RunOptions { history: true, ..RunOptions::default() }).unwrap();
+    let run = |seed| seedbed::run(&Idle, &scenario, seed, RunOptions::default().history(true)).unwrap();
     let report = (0..100).map(run).find(|report| report.counters.contains_key("client.restarted")).unwrap();
     let processes: BTreeSet<_> = report.history.unwrap().iter().map(|line| line.process).collect();
     assert!(processes.len() > 2, "a session must not outlive the memory of its client: {processes:?}");
@@ -336,8 +335,7 @@ fn a_restart_on_an_image_spares_the_last_copy_in_memory() {
 fn a_frozen_run_needs_no_generator() {
     let scenario = Scenario::parse("idle.toml", &text("", "client_restarts = true\ndrift_ppm = 1000")).unwrap();
     for seed in 0..20 {
-        let original =
-            seedbed::run(&Idle, &scenario, seed, RunOptions { freeze: true, ..RunOptions::default() }).unwrap();
+        let original = seedbed::run(&Idle, &scenario, seed, RunOptions::default().freeze(true)).unwrap();
         let frozen = original.frozen.unwrap();
         assert!(!frozen.contains("[swarm]"), "{frozen}");
         let again = seedbed::run(&Idle, &Scenario::parse("frozen.toml", &frozen).unwrap(), 0, RunOptions::default());

@@ -124,7 +124,7 @@ fn corners_pass(of: Scenarios, name: &str) {
         if report.outcome == Outcome::Pass || report.is_only_vacuous() {
             continue;
         }
-        let report = of.run_with(&corners, seed, RunOptions { freeze: true, ..RunOptions::default() });
+        let report = of.run_with(&corners, seed, RunOptions::default().freeze(true));
         let file = format!("target/tmp/corners/{system}-{name}-{seed}.toml");
         let path = root().join(&file);
         std::fs::create_dir_all(path.parent().expect("the file is in a directory"))
@@ -141,7 +141,7 @@ fn corners_pass(of: Scenarios, name: &str) {
 fn is_found(of: Scenarios, bug: &PlantedInfo, Search { scenario: name, within }: &Search, recorded: Option<u64>) {
     let scenario = of.load(name);
     let seed = recorded.filter(|seed| seed < within).into_iter().chain(0..*within).find(|&seed| {
-        let options = RunOptions { planted: vec![bug.name.clone()], ..RunOptions::default() };
+        let options = RunOptions::default().planted([&bug.name]);
         of.run_with(&scenario, seed, options).violations().any(|failure| bug.is_broken_by(&failure.signature))
     });
     let seed = seed.unwrap_or_else(|| panic!("{} was not found by {name} within {within} seeds", bug.name));
@@ -182,8 +182,8 @@ fn every_event_happens(of: Scenarios, rare: &[&str]) {
 fn frozen_runs_are_the_same(of: Scenarios) {
     let (swarm, bugs) = (of.load("swarm"), of.0().description().planted);
     for seed in 0..FROZEN {
-        let planted = (seed % 2 == 1).then(|| bugs[seed as usize / 2 % bugs.len()].name.clone()).into_iter().collect();
-        let original = of.run_with(&swarm, seed, RunOptions { planted, freeze: true, ..RunOptions::default() });
+        let planted = (seed % 2 == 1).then(|| bugs[seed as usize / 2 % bugs.len()].name.clone());
+        let original = of.run_with(&swarm, seed, RunOptions::default().planted(planted).freeze(true));
         let text = original.frozen.expect("a frozen text was asked for");
         let frozen = Scenario::parse("frozen.toml", &text).unwrap_or_else(|error| panic!("seed {seed}:\n{error}"));
         let again = of.run(&frozen, 0);

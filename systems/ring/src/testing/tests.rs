@@ -60,7 +60,7 @@ fn each_check_finds_a_bug_by_itself() {
     ] {
         let scenario = with(text, system);
         let is_found = (0..300).any(|seed| {
-            let options = RunOptions { planted: vec![bug.into()], checks: vec![check.into()], ..RunOptions::default() };
+            let options = RunOptions::default().planted([bug]).checks([check]);
             let report = seedbed::run(&*crate::system(), &scenario, seed, options).unwrap();
             report.violations().any(|failure| failure.signature.starts_with(check))
         });

@@ -17,7 +17,7 @@ fn transcript(scenario: &str) -> (Report, String) {
     let sink = records.clone();
     let recorder = Recorder::new(Box::new(move |record| sink.lock().expect("one thread at a time").push(record)))
         .only([Kind::Phase, Kind::Node, Kind::Fault, Kind::Event, Kind::Op]);
-    let options = RunOptions { recorder: Some(recorder), ..RunOptions::default() };
+    let options = RunOptions::default().recorder(recorder);
     let report = run(&*primary_backup::system(), &scenario, 1, options).unwrap_or_else(|error| panic!("{error}"));
     let mut text = String::new();
     let records = records.lock().expect("one thread at a time");

@@ -29,7 +29,7 @@ fn a_server_that_comes_back_deposes_the_leader_without_pre_votes() {
     let text = std::fs::read_to_string("../../scenarios/raft/undisturbed.toml").expect("it is there");
     let text = format!("{text}\n[system.raft]\npre_vote = false\n");
     let scenario = Scenario::parse("undisturbed.toml", &text).unwrap_or_else(|error| panic!("{error}"));
-    let options = RunOptions { freeze: true, ..RunOptions::default() };
+    let options = RunOptions::default().freeze(true);
     let report = run(&*raft_log::system(), &scenario, 0, options).unwrap_or_else(|error| panic!("{error}"));
     let failure = report.failure.expect("it fails");
     assert_eq!(failure.signature, "expect:raft.became_leader");

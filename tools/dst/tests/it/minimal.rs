@@ -58,7 +58,7 @@ fn removable(shrunk: &Json) -> Vec<String> {
     let run = |table: &Table| {
         let scenario = Scenario::parse("minimal.toml", &table.to_string()).ok()?;
         let options =
-            RunOptions { planted: serde_json::from_value(shrunk["planted"].clone()).unwrap(), ..RunOptions::default() };
+            RunOptions::default().planted(serde_json::from_value::<Vec<String>>(shrunk["planted"].clone()).unwrap());
         let report = seedbed::run(&*system, &scenario, shrunk["seed"].as_u64().unwrap(), options).ok()?;
         let is_vacuous = report.vacuous.is_some();
         let operations: u64 =
@@ -160,7 +160,7 @@ fn a_failure_that_depends_on_exact_timing_shrinks() {
     fs::write(&file, NARROW_WINDOW).unwrap();
     let (system, scenario) = (journal::system(), Scenario::load(&file).unwrap());
     let fails = |seed: &u64| {
-        let options = RunOptions { planted: vec![name.to_owned()], ..RunOptions::default() };
+        let options = RunOptions::default().planted([name]);
         let failure = seedbed::run(&*system, &scenario, *seed, options).unwrap().failure;
         failure.is_some_and(|failure| failure.signature.starts_with("durable"))
     };

@@ -65,8 +65,8 @@ pub(crate) fn smallest(
     time: Option<Duration>,
 ) -> Result<(Original, Shrunk)> {
     let deadline = time.and_then(|time| Instant::now().checked_add(time));
-    let Report { preemptions, events, breakpoint_hits, .. } = &failing.report;
-    let is_short_race = !preemptions.is_empty() && events + breakpoint_hits <= MAX_WORK_OF_RACE;
+    let Report { events, programs, .. } = &failing.report;
+    let is_short_race = !programs.preemptions.is_empty() && events + programs.breakpoint_hits <= MAX_WORK_OF_RACE;
     let limit = limit.unwrap_or(if is_short_race { DEFAULT_RUNS_OF_RACE } else { DEFAULT_RUNS });
 
     // The search starts from the run with only the planted bugs that its failure needs.

@@ -23,7 +23,7 @@ impl Size {
     pub(crate) fn of(case: &Case, report: &Report, entry: &Entry<'_>) -> Size {
         Size {
             faults: case.file.faults.len() as u64,
-            preemptions: report.preemptions.len() as u64,
+            preemptions: report.programs.preemptions.len() as u64,
             nodes: nodes::of(case, entry).map_or(0, |nodes| nodes.len() as u64),
             clients: nodes::clients(case, entry) as u64,
             operations: work::operations(report),

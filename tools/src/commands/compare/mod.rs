@@ -144,7 +144,7 @@ fn measure(loaded: &Loaded<'_>, args: &CompareArgs) -> Result<Side> {
         Side { system: loaded.entry.description.name.clone(), failed: 0, exit: Exit::Passed, seen: BTreeMap::new() };
     for seed in args.seeds.clone() {
         let (partitions, recorder) = Partitions::recorder();
-        let options = RunOptions { recorder: Some(recorder), history: true, ..RunOptions::default() };
+        let options = RunOptions::default().recorder(recorder).history(true);
         let report = task::run(&task, seed, options).into_report()?;
         if report.outcome != Outcome::Pass && !report.is_only_vacuous() {
             side.failed += 1;

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow};
-use seedbed::program::Executables;
+use seedbed::host::Executables;
 use serde_json::json;
 
 use super::ExplainArgs;

@@ -14,7 +14,7 @@ use anyhow::{Context, Result};
 use backtrace::Backtrace;
 use owo_colors::OwoColorize;
 use seedbed::Stamp;
-use seedbed::program::{self, RunningThread};
+use seedbed::host::RunningThread;
 use seedbed::scenario::suggest;
 use seedbed::trace::{Kind, Payload, Record};
 use signal_hook::consts::SIGTRAP;
@@ -22,10 +22,11 @@ use signal_hook::consts::SIGTRAP;
 use super::debugger;
 use crate::base::exit::BadInput;
 use crate::base::text::count;
+use crate::catalog::programs;
 use crate::commands::console::Console;
 
 /// A backtrace omits files with these directories in their path: the standard library, dependencies and the harness.
-const HIDDEN: [&str; 9] = [
+const HIDDEN: [&str; 10] = [
     "/rustc/",
     "/rustlib/",
     "/registry/src/",
@@ -33,6 +34,7 @@ const HIDDEN: [&str; 9] = [
     "/sim/core/src/",
     "/sim/harness/src/",
     "/sim/linux/src/",
+    "/sim/loader/src/",
     "/sim/platform/src/",
     "/tools/src/",
 ];
@@ -113,7 +115,7 @@ impl Breakpoint {
             return;
         }
         self.is_hit = true;
-        let stack = program::running_thread().map_or_else(|| Stack::Task(Backtrace::new_unresolved()), Stack::Program);
+        let stack = programs::running_thread().map_or_else(|| Stack::Task(Backtrace::new_unresolved()), Stack::Program);
         let is_program = matches!(stack, Stack::Program(_));
         if self.to_printer.send((self.title(record, &stack), stack)).is_ok() {
             let _ = self.printed.recv();
@@ -122,7 +124,7 @@ impl Breakpoint {
         if !is_program {
             let _ = signal_hook::low_level::raise(SIGTRAP);
         } else if self.has_debugger {
-            program::stop_debugger();
+            programs::stop_debugger();
         }
     }
 

@@ -13,7 +13,7 @@ pub(super) fn note(args: &ReplayArgs, loaded: &Loaded<'_>, report: &Report) -> O
         return None;
     }
     if let Some(frozen) = &loaded.frozen {
-        let system = if report.host_files.is_empty() { "the system" } else { "the system, its programs" };
+        let system = if !report.has_programs() { "the system" } else { "the system, its programs" };
         return (frozen.world != report.world).then(|| {
             format!(
                 "this run differs from the frozen run: its world digest was {}, and is now {}; the file, {system} or \

@@ -220,14 +220,12 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
         console.print(&header)?;
     }
     let tracer = trace::Tracer::new(args, &nodes, console)?;
-    let options = RunOptions {
-        planted: args.planted.names.clone(),
-        recorder: tracer.recorder(),
-        freeze: args.freeze.is_some(),
-        reseed,
-        model: args.file_system,
-        ..RunOptions::default()
-    };
+    let options = RunOptions::default()
+        .planted(&args.planted.names)
+        .recorder(tracer.recorder())
+        .freeze(args.freeze.is_some())
+        .reseed(reseed)
+        .model(args.file_system);
     let report = seedbed::run(loaded.entry.system, &loaded.scenario, seed, options);
     tracer.finish()?;
     let report = report.map_err(|error| match error {

@@ -106,12 +106,10 @@ pub(super) fn compare(
     mut one: RunResult,
     other: RunResult,
 ) -> RunResult {
-    // Two fields of the report legitimately differ, and are set aside during the comparison. Only the first runner
-    // measures code coverage, which includes its earlier runs, and the CPU time of the setup is not deterministic.
-    // The second runner reports neither, since it has no coverage and no snapshots.
-    let reached_code = one.report_mut().map(|report| std::mem::take(&mut report.reached_code)).unwrap_or_default();
-    let setup_cpu = one.report_mut().map(|report| std::mem::take(&mut report.setup_cpu)).unwrap_or_default();
-    let is_measured = !reached_code.executables.is_empty();
+    // The measurements legitimately differ, and are set aside during the comparison. The second runner has none, since
+    // it has neither code coverage nor snapshots.
+    let measured = one.report_mut().map(|report| std::mem::take(&mut report.measured)).unwrap_or_default();
+    let is_measured = !measured.code.executables.is_empty();
     let mut result = match (one, other) {
         (RunResult::Ended(one), RunResult::Ended(other)) if is_same(&one, &other) => RunResult::Ended(one),
         (RunResult::Ended(one), RunResult::Ended(other))
@@ -127,8 +125,7 @@ pub(super) fn compare(
         (RunResult::Ended(_), ran) | (ran, _) => ran,
     };
     if let Some(report) = result.report_mut() {
-        report.reached_code = reached_code;
-        report.setup_cpu = setup_cpu;
+        report.measured = measured;
     }
     result
 }
@@ -163,9 +160,7 @@ fn describe_difference(
     }
     // The error says why the event is unknown, so either result is a text for the user.
     let event = first_event(first, second, run).unwrap_or_else(|why| why);
-    // Only programs read files of the host.
-    let has_programs = !one.host_files.is_empty();
-    if has_programs { format!("{how}\n{event}\n{RDRAND_HINT}") } else { format!("{how}\n{event}") }
+    if one.has_programs() { format!("{how}\n{event}\n{RDRAND_HINT}") } else { format!("{how}\n{event}") }
 }
 
 /// Whether two reports of a run agree. The report of a worker that died has no digest, so two such reports are compared

@@ -8,7 +8,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-use seedbed::program::Executables;
+use seedbed::host::Executables;
 use seedbed::{Outcome, Report};
 
 use super::death;
@@ -77,7 +77,7 @@ impl Watched {
     ///
     /// Names a file that has changed.
     pub(super) fn check(&self, report: Option<&Report>) -> Result<(), String> {
-        if report.is_some_and(|report| report.host_files.is_empty() && report.outcome == Outcome::Pass) {
+        if report.is_some_and(|report| !report.has_programs() && report.outcome == Outcome::Pass) {
             return Ok(());
         }
         let changed = |path: &Path| {
@@ -85,7 +85,9 @@ impl Watched {
             format!("`{}` changed while runs were using it; {help}", path.display())
         };
         let mut all = SEEN.lock().unwrap_or_else(PoisonError::into_inner);
-        for (path, hash) in report.iter().flat_map(|report| &report.host_files).filter(|(_, hash)| *hash != DIRECTORY) {
+        for (path, hash) in
+            report.iter().flat_map(|report| &report.programs.files.read).filter(|(_, hash)| *hash != DIRECTORY)
+        {
             let path = self.real(path);
             let first_hash = seen(&mut all, &path).hash.get_or_insert_with(|| hash.clone());
             if first_hash != hash {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use seedbed::program::{CodeMeter, Executables, ReachedCode};
+use seedbed::host::{CodeMeter, Executables, ReachedCode};
 use seedbed::trace::{Kind, Record, Recorder};
 use seedbed::{Report, RunOptions, Snapshots};
 use twox_hash::XxHash3_64;
@@ -48,15 +48,15 @@ impl Runner for InProcess<'_> {
     fn run(&mut self, run: Run) -> Option<(RunResult, Duration)> {
         let began = Instant::now();
         let (code_meter, snapshots) = (self.code_meter.clone(), self.snapshots.clone());
-        let options = RunOptions { coverage: true, code_meter, snapshots, ..RunOptions::default() };
+        let options = RunOptions::default().coverage(true).code_meter(code_meter).snapshots(snapshots);
         let mut ran = task::run(&self.tasks[run.scenario], run.seed, options);
         if let RunResult::Ended(report) = &mut ran {
             // Only a bundle needs these fields. They are cleared so that two reports do not differ merely because a
             // file has grown in a directory that the run has listed.
-            report.unread_files.clear();
-            report.file_times.clear();
-            report.host_links.clear();
-            name_originals(&mut report.reached_code);
+            report.programs.files.unread.clear();
+            report.programs.files.modified.clear();
+            report.programs.files.links.clear();
+            name_originals(&mut report.measured.code);
         }
         Some((ran, began.elapsed()))
     }
@@ -70,8 +70,7 @@ impl Runner for InProcess<'_> {
                 lines.push(TraceLine::from(record));
             }
         };
-        let options =
-            RunOptions { recorder: Some(Recorder::new(Box::new(sink)).only(Kind::ALL)), ..RunOptions::default() };
+        let options = RunOptions::default().recorder(Recorder::new(Box::new(sink)).only(Kind::ALL));
         let ran = task::run(&self.tasks[run.scenario], run.seed, options);
         self.kept = std::mem::take(&mut lines.lock().unwrap_or_else(PoisonError::into_inner));
         match ran {
@@ -81,7 +80,7 @@ impl Runner for InProcess<'_> {
     }
 
     fn freeze(&mut self, run: Run) -> Result<Box<Report>, String> {
-        let options = RunOptions { freeze: true, snapshots: self.snapshots.clone(), ..RunOptions::default() };
+        let options = RunOptions::default().freeze(true).snapshots(self.snapshots.clone());
         task::run(&self.tasks[run.scenario], run.seed, options).into_report().map_err(|error| format!("{error:#}"))
     }
 

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
 use seedbed::Failure;
-use seedbed::program::Executables;
+use seedbed::host::Executables;
 use twox_hash::XxHash3_64;
 
 use super::Side;
@@ -27,6 +27,7 @@ use super::task::Task;
 use crate::base::build;
 use crate::base::observer::Observer;
 use crate::base::stop::Stop;
+use crate::catalog::programs;
 
 /// The hidden command by which this program starts its workers.
 pub(crate) const COMMAND: &str = "worker";
@@ -103,7 +104,7 @@ impl Launch {
         };
         let setup = |side| {
             let executables = Executables::provided();
-            let setup = Setup { memory, timeout, side, executables, variables: builtin::variables() };
+            let setup = Setup { memory, timeout, side, executables, variables: programs::variables() };
             frame(&Request::Setup(setup)).context("too many mounted files for one sweep")
         };
         let setups = [setup(Side::First)?, setup(Side::Measuring)?, setup(Side::Second)?];

@@ -10,9 +10,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bincode::Options;
+use seedbed::Measured;
 use seedbed::boundary::Profile;
 use seedbed::fs::FileSystem;
-use seedbed::program::{Executables, ReachedCode};
+use seedbed::host::Executables;
 use seedbed::scenario::Diagnostic;
 use seedbed::{Failure, Report, Reseed};
 use serde::de::DeserializeOwned;
@@ -144,8 +145,8 @@ pub(crate) enum Reply {
 /// The outcome of a run that the worker survived.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum End {
-    /// The run has a report. Its fields `reached_code` and `setup_cpu` are sent separately, because serde skips them.
-    Report(Box<Report>, ReachedCode, Duration),
+    /// The run has a report. Its field `measured` is sent separately, because serde skips it.
+    Report(Box<Report>, Measured),
     /// The scenario is wrong.
     BadScenario(Vec<Diagnostic>),
     /// The harness failed.

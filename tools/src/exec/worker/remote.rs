@@ -256,9 +256,8 @@ impl<'a> Remote<'a> {
 
     fn ran(&self, run: Run, end: End) -> RunResult {
         match end {
-            End::Report(mut report, reached_code, setup_cpu) => {
-                report.reached_code = reached_code;
-                report.setup_cpu = setup_cpu;
+            End::Report(mut report, measured) => {
+                report.measured = measured;
                 RunResult::Ended(report)
             }
             End::Broken(why) => RunResult::Broken(why),

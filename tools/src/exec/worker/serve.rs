@@ -29,6 +29,7 @@ use super::task::Task;
 use super::watchdog::{self, Watchdog};
 use super::{Run, RunResult, Runner, Side};
 use crate::base::exit::{BadInput, Exit};
+use crate::catalog::programs;
 use crate::catalog::registry::Registry;
 
 /// The factor by which the time limit is raised for a run that is recorded or frozen.
@@ -60,7 +61,7 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
     let snapshots = Arc::new(supervised_snapshots(&setup));
     let mut requests = read_requests(inbox, stream.try_clone()?, snapshots.clone()).into_iter().peekable();
     setup.executables.clone().provide();
-    builtin::provide_variables(setup.variables.clone());
+    programs::provide_variables(setup.variables.clone());
     // A run that dies is replayed from its seed: a core dump of each would only fill the disk.
     let (_, hard) = getrlimit(Resource::RLIMIT_CORE).context("cannot read the limit on core dumps")?;
     setrlimit(Resource::RLIMIT_CORE, 0, hard).context("cannot disable core dumps")?;
@@ -261,9 +262,8 @@ fn answer(request: Request, runner: &mut InProcess<'_>, tasks: &[Task<'_>], writ
 fn end(ran: RunResult) -> End {
     match ran {
         RunResult::Ended(mut report) => {
-            let reached_code = std::mem::take(&mut report.reached_code);
-            let setup_cpu = report.setup_cpu;
-            End::Report(report, reached_code, setup_cpu)
+            let measured = std::mem::take(&mut report.measured);
+            End::Report(report, measured)
         }
         RunResult::BadScenario(error) => End::BadScenario(error.diagnostics().to_vec()),
         RunResult::NoWorker(why) => End::Denied(why),

@@ -61,16 +61,14 @@ impl<'a> Task<'a> {
 pub(crate) fn run(task: &Task<'_>, seed: u64, options: RunOptions) -> RunResult {
     let (seed, reseed) = match task.reseed {
         Some((original, reseed)) => (original, Some(Reseed { number: seed, ..reseed })),
-        None => (seed, options.reseed),
+        None => (seed, None),
     };
-    let options = RunOptions {
-        planted: task.planted.clone(),
-        reseed,
-        model: task.model,
-        lossless: task.lossless,
-        on_image: Some(watchdog::restart_account),
-        ..options
-    };
+    let options = options
+        .planted(&task.planted)
+        .reseed(reseed)
+        .model(task.model)
+        .lossless(task.lossless)
+        .on_progress(watchdog::restart_account);
     match catch_unwind(AssertUnwindSafe(|| seedbed::run(task.system, &task.scenario, seed, options))) {
         Ok(Ok(report)) => RunResult::Ended(Box::new(report)),
         Ok(Err(RunError::Scenario(error))) => RunResult::BadScenario(error),

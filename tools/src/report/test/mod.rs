@@ -77,7 +77,7 @@ fn describe(test: &Tried, failed: &Failed) -> String {
     let Failed { report, replay, .. } = failed;
     let mut notes = String::new();
     if let Some(stall) = failed.shortest_stall {
-        let stalled = report.preemptions.iter().find(|preemption| preemption.lasts == stall);
+        let stalled = report.programs.preemptions.iter().find(|preemption| preemption.lasts == stall);
         let place = stalled.map_or(String::new(), |preemption| format!(" at {}", preemption.at));
         notes += &format!("note: it fails only if a thread stalls for {stall}{place}, as it may on a busy host\n");
     }
@@ -97,13 +97,13 @@ fn describe(test: &Tried, failed: &Failed) -> String {
     if failed.passes_on_host {
         notes += "note: no seed passed, but one run on the host passed, so the simulator may be the cause\n";
     }
-    if report.preemptions.len() > 1 && failed.shortest_stall.is_none() && failed.count < test.runs {
+    if report.programs.preemptions.len() > 1 && failed.shortest_stall.is_none() && failed.count < test.runs {
         notes += "note: `shrink` in place of `replay` finds the preemptions that the failure needs\n";
     }
-    if !report.declined.is_empty() {
+    if !report.programs.declined.is_empty() {
         notes += &format!("note: it requested features that are not simulated: {}\n", declined(report));
     }
-    for hint in &report.hints {
+    for hint in &report.programs.hints {
         notes += &format!("note: {hint}\n");
     }
     if !failed.variables.is_empty() {

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::ops::AddAssign;
 use std::path::PathBuf;
 
-use seedbed::program::{CodeMap, MappedFunction, ReachedBlocks, SourceFile};
+use seedbed::host::{CodeMap, MappedFunction, ReachedBlocks, SourceFile};
 use serde::Serialize;
 
 use project::Project;

@@ -1,7 +1,7 @@
 //! Guesses which source files are a program's own. Most code of a Go or Rust executable belongs to its dependencies,
 //! which would fill the screen. The guess only selects what is shown there, and changes no number.
 
-use seedbed::program::CodeMap;
+use seedbed::host::CodeMap;
 
 /// The parts of paths that mark dependencies, and the code that `protoc` generates.
 const FOREIGN: [&str; 5] = ["/vendor/", "/pkg/mod/", "/.cargo/", "/include/c++/", ".pb."];

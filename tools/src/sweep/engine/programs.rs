@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use seedbed::Report;
-use seedbed::program::Executables;
+use seedbed::host::Executables;
 
 use crate::base::exit::BadInput;
 use crate::catalog::snapshot::Snapshot;

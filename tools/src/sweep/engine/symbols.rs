@@ -4,8 +4,9 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use seedbed::program::{CodeMap, Executables};
+use seedbed::host::{CodeMap, Executables};
 
+use crate::catalog::programs;
 use crate::sweep::code_coverage::ExecutableCoverage;
 use crate::sweep::definition::Definition;
 use crate::sweep::results::SweepDirectory;
@@ -50,7 +51,7 @@ fn code_map(hash: &str, path: &Path, store: Store<'_>) -> Result<CodeMap> {
     }
     // On a cluster, the programs run from copies.
     let copy = Executables::provided().root.map(|root| root.join(path.strip_prefix("/").unwrap_or(path)));
-    let map = CodeMap::read(copy.as_deref().unwrap_or(path)).context("cannot read its symbols")?;
+    let map = programs::code_map(copy.as_deref().unwrap_or(path)).context("cannot read its symbols")?;
     ensure!(map.hash == hash, "expected the hash {hash}, found {}; restore the file that was swept", map.hash);
     if let Store::Shard(directory) = store {
         directory.save_code_map(&map)?;

@@ -12,7 +12,7 @@ use bincode::Options;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use seedbed::program::CodeMap;
+use seedbed::host::CodeMap;
 
 use super::SweepDirectory;
 use crate::base::files;

@@ -5,7 +5,8 @@ use std::process::Stdio;
 
 use anyhow::Result;
 use builtin::Runner;
-use seedbed::program::{Executables, TestTarget};
+use seedbed::host::Executables;
+use seedbed::program::TestTarget;
 
 use super::suite::{Framework, LeftOut, ListedTest, Settings, Suite};
 use crate::base::exit::BadInput;

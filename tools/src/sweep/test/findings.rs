@@ -94,14 +94,14 @@ impl Findings {
     /// after a request that the simulator declined.
     pub(super) fn may_be_unsupported(&self) -> bool {
         let all_failed = self.passed + self.skipped == 0 && !self.failed.is_empty();
-        all_failed && self.failed.iter().all(|report| !report.declined.is_empty())
+        all_failed && self.failed.iter().all(|report| !report.programs.declined.is_empty())
     }
 }
 
 /// A measure of the CPU time of a run that is the same on every host. It omits pure computation, which the simulator
 /// does not count.
 fn work(report: &Report) -> u64 {
-    WORK_OF_START + report.events + report.breakpoint_hits
+    WORK_OF_START + report.events + report.programs.breakpoint_hits
 }
 
 /// The first failure of a run that has one.

@@ -15,6 +15,7 @@ use toml::{Table, toml};
 use crate::base::exit::BadScenarios;
 use crate::base::output::Kind;
 use crate::base::supervisor;
+use crate::catalog::programs;
 
 /// The length of the stall that a third of the seeds draw. A loaded CI machine suspends a thread for that long.
 pub(super) const STALL: Time = Time::from_nanos(1_000_000_000);
@@ -205,7 +206,7 @@ impl<'a> Case<'a> {
         let own = overlays.iter().chain([directory]).map(PathBuf::as_path);
         let overlays: BTreeSet<&Path> = SYSTEM_DIRECTORIES.into_iter().map(Path::new).chain(own).collect();
         let mut system = Table::try_from(serde_json::json!({
-            "name": builtin::TEST,
+            "name": programs::TEST,
             "runner": runner,
             "project": self.settings.directory,
             "flags": flags,

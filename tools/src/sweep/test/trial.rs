@@ -17,7 +17,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use builtin::{OutputPart, OutputParts};
-use seedbed::program::Executable;
 use seedbed::trace::{Kind, Payload, Record, Recorder};
 use seedbed::{Failure, FailureKind, ProcessEnd, ProgramFailure, Report, RunOptions};
 
@@ -361,14 +360,14 @@ impl<'a> Trial<'a> {
 /// test's executable.
 fn executable(task: &Task<'_>) -> Result<PathBuf> {
     let built: Result<Vec<PathBuf>, _> =
-        task.system.description().executables.iter().map(Executable::prepare).collect();
+        task.system.description().executables.iter().map(|executable| executable.prepare()).collect();
     let mut built = built.map_err(|error| BadInput::error(error.to_string(), "the tests must build on the host"))?;
     built.pop().context("a test has an executable")
 }
 
 /// The requests of a run that the simulator has declined, as a list.
 pub(crate) fn declined(report: &Report) -> String {
-    Vec::from_iter(report.declined.iter().map(String::as_str)).join(", ")
+    Vec::from_iter(report.programs.declined.iter().map(String::as_str)).join(", ")
 }
 
 /// The entry for `spin_loops` that might end a hang.
@@ -389,7 +388,7 @@ fn output(task: &Task<'_>, seed: u64) -> Result<String> {
         }
     };
     let recorder = Some(Recorder::new(Box::new(keep)).only([Kind::Log]));
-    task::run(task, seed, RunOptions { recorder, ..RunOptions::default() }).into_report()?;
+    task::run(task, seed, RunOptions::default().recorder(recorder)).into_report()?;
     let mut parts = OutputParts::default();
     let own: Vec<String> = lines.try_iter().filter(|line| parts.of(line) != OutputPart::Framing).collect();
     Ok(own.join("\n").trim_matches('\n').to_owned())

@@ -18,7 +18,7 @@ pub(super) fn catch() {
         action.sa_flags = libc::SA_SIGINFO | libc::SA_NODEFER;
         libc::sigaction(libc::SIGSYS, &raw const action, std::ptr::null_mut());
     });
-    platform::loader::trap_system_calls();
+    platform::dispatch::trap_system_calls();
 }
 
 extern "C" fn dispatch(_: c_int, information: *mut libc::siginfo_t, context: *mut c_void) {

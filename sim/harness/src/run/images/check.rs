@@ -34,15 +34,15 @@ impl Origin<'_> {
 impl Ended<'_> {
     /// Opens the images in order, up to the first failure. A run that has failed may still have faults active, and
     /// opens none.
-    pub(in crate::run) fn open_images(&mut self, on_image: Option<fn()>) {
+    pub(in crate::run) fn open_images(&mut self) {
         let Some(points) = self.prepared.points.clone() else { return };
         let Some(check) = points.check() else { return };
         let is_sound = self.finished.healed_ns.is_some() && !world::has_failed();
         let (images, enumeration) = points.take(is_sound);
         let key = Seed(self.prepared.run.seed).key(Purpose::Images, "recovery");
-        let (mut opened, on_image) = (Vec::new(), on_image.unwrap_or(|| {}));
+        let mut opened = Vec::new();
         for (number, Image { loss, for_check }) in (0..).zip(images).take_while(|_| !world::has_failed()) {
-            on_image();
+            self.prepared.run.worker.announce_progress();
             let (opener, disk) = for_check.expect("the images of a check have their disks");
             let origin = Origin { loss: &loss, opener: &opener, in_recovery: None };
             let second = sample_recovery(key, number);

@@ -12,11 +12,12 @@ use seedbed_core::world::{self, Passthrough};
 use twox_hash::XxHash3_128;
 
 use super::{Enumeration, PowerLoss, count};
+use crate::run::options::Capture;
 use crate::run::phases::Ended;
 use crate::run::prepare::Run;
 use crate::run::report::Report;
 use crate::run::snapshots::{self, Snapshots};
-use crate::run::{Execution, RunError, RunOptions};
+use crate::run::{Executed, Execution, RunError};
 use crate::scenario::freeze::FrozenFault;
 use crate::scenario::plan::KNOWN;
 use crate::system::faults;
@@ -51,18 +52,18 @@ pub(in crate::run) struct Forks {
     losses: Vec<PowerLoss>,
     snapshots: Arc<Snapshots>,
     /// An entry is `None` if its child has died or exceeded a limit.
-    reports: Mutex<Vec<Option<Box<Report>>>>,
+    reports: Mutex<Vec<Option<Box<Executed>>>>,
 }
 
 impl Forks {
-    fn reports(&self) -> MutexGuard<'_, Vec<Option<Box<Report>>>> {
+    fn reports(&self) -> MutexGuard<'_, Vec<Option<Box<Executed>>>> {
         self.reports.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The next power loss. After a child without a report, each further one would probably take its whole limit too.
     fn next(&self) -> Option<&PowerLoss> {
         let reports = self.reports();
-        let has_passed = reports.last().is_none_or(|last| last.as_deref().is_some_and(|it| !has_failed(it)));
+        let has_passed = reports.last().is_none_or(|last| last.as_deref().is_some_and(|it| !it.report.has_violation()));
         self.losses.get(reports.len()).filter(|_| has_passed)
     }
 
@@ -87,10 +88,6 @@ impl Forks {
         }
         None
     }
-}
-
-fn has_failed(report: &Report) -> bool {
-    report.violations().next().is_some()
 }
 
 impl Ended<'_> {
@@ -136,70 +133,88 @@ impl PowerLoss {
 }
 
 impl Run<'_> {
-    /// Executes the run, and then once for each image, up to the first that fails. The report is of that execution,
+    /// Whether the run has crash images, and no check that opens them.
+    pub(in crate::run) fn restarts_on_images(&self) -> bool {
+        self.plan.images.as_ref().is_some_and(|images| images.of.is_none())
+    }
+
+    /// Executes the run, and then once for each image, up to the first that fails. The result is of that execution,
     /// or else of the first.
-    pub(in crate::run) fn restart_on_images(&self, options: RunOptions) -> Result<Report, RunError> {
-        let &RunOptions { ref checks, coverage, reseed, lossless, on_image, .. } = &options;
-        let on_image = on_image.unwrap_or(|| {});
-        let plain = || RunOptions { checks: checks.clone(), coverage, reseed, lossless, ..RunOptions::default() };
-        let (mut report, Noted { losses, mut enumeration, faults }) = self.execute(Execution::default(), plain())?;
-        if let Some(enumeration) = enumeration.as_mut().filter(|_| has_failed(&report)) {
-            enumeration.states = None;
-        }
-        let (mut opened, mut shown, mut known, mut digests) = (0, None, Vec::<Failure>::new(), XxHash3_128::new());
-        // A replay makes all executions again, so it needs the files of each.
-        let (mut read, mut unread) = (report.host_files.clone(), report.unread_files.clone());
-        let (mut times, mut links) = (report.file_times.clone(), report.host_links.clone());
-        let striking =
-            |strike| Execution { restart: Some(Restart { strike, faults: &faults }), ..Execution::default() };
-        let mut forked = Vec::new().into_iter();
-        // The code that a child reaches would not be counted.
-        let is_long = report.events > EVENTS_PER_FORK || !self.description.executables.is_empty();
-        let is_worthwhile = is_long && losses.len() > 1 && !has_failed(&report) && self.code_meter.is_none();
-        if let Some(snapshots) = options.snapshots.clone().filter(|_| is_worthwhile) {
-            on_image();
-            let forks = Arc::new(Forks { losses: losses.clone(), snapshots, reports: Mutex::default() });
-            self.execute(striking(Strike::InChildren(forks.clone())), plain())?;
-            if forks.snapshots.is_cancelled() {
-                return Err(RunError::Cancelled);
+    pub(in crate::run) fn execute_for_each_image(&self, capture: Capture) -> Result<Executed, RunError> {
+        let mut shown = self.execute(Execution::default(), Capture::default())?;
+        let Noted { mut losses, mut enumeration, faults } = std::mem::take(&mut shown.noted);
+        if shown.report.has_violation() {
+            losses.clear();
+            if let Some(enumeration) = &mut enumeration {
+                enumeration.states = None;
             }
-            forked = std::mem::take(&mut *forks.reports()).into_iter();
         }
-        while let Some(loss) = losses.get(opened).filter(|_| !has_failed(&report)) {
-            on_image();
-            let mut again = match forked.next().flatten() {
-                Some(report) => *report,
-                None => self.execute(striking(Strike::At(loss.clone())), plain())?.0,
+
+        let mut forked = self.fork_at(&losses, &faults, &shown.report)?.into_iter();
+        // A replay makes all executions again, so it needs the files of each.
+        let mut files = shown.report.programs.files.clone();
+        let (mut known, mut digests) = (Vec::new(), XxHash3_128::new());
+        let mut shown_execution = Execution::default();
+        let mut opened = 0;
+        for loss in &losses {
+            self.worker.announce_progress();
+            let execution = || Execution::striking(Strike::At(loss.clone()), &faults);
+            let again = match forked.next().flatten() {
+                Some(executed) => *executed,
+                None => self.execute(execution(), Capture::default())?,
             };
             opened += 1;
-            read.append(&mut again.host_files);
-            unread.append(&mut again.unread_files);
-            times.append(&mut again.file_times);
-            links.append(&mut again.host_links);
-            digests.write(again.digest.as_bytes());
-            if has_failed(&again) {
-                (report, shown) = (again, Some(Strike::At(loss.clone())));
-            } else {
-                add_new(&mut known, again.known);
+            files.include(&again.report.programs.files);
+            digests.write(again.report.digest.as_bytes());
+            if again.report.has_violation() {
+                (shown, shown_execution) = (again, execution());
+                break;
             }
+            add_new(&mut known, again.report.known);
         }
-        // Only now is it known which execution to show.
-        if options.recorder.is_some() || options.freeze || options.history || options.on_history.is_some() {
-            (report, _) = self.execute(shown.map(striking).unwrap_or_default(), options)?;
+        // Only now is it known which execution to capture.
+        if !capture.is_empty() {
+            shown = self.execute(shown_execution, capture)?;
         }
+
+        let report = &mut shown.report;
         count(losses[..opened].iter(), enumeration, &mut report.counters);
         report.counters.extend(known.iter().map(|failure| (format!("{KNOWN}{}", failure.signature), 1)));
         add_new(&mut report.known, known);
         digests.write(report.digest.as_bytes());
-        unread.retain(|path, _| !read.contains_key(path));
-        Ok(Report {
-            digest: format!("{:032x}", digests.finish_128()),
-            host_files: read,
-            unread_files: unread,
-            file_times: times,
-            host_links: links,
-            ..report
-        })
+        report.digest = format!("{:032x}", digests.finish_128());
+        report.programs.files = files;
+        Ok(shown)
+    }
+
+    /// Executes the run once more and forks at each power loss, if that is likely to save time. Returns the results of
+    /// the children, which may be fewer than the losses. `first` is the report of the first execution.
+    fn fork_at(
+        &self,
+        losses: &[PowerLoss],
+        faults: &[FrozenFault],
+        first: &Report,
+    ) -> Result<Vec<Option<Box<Executed>>>, RunError> {
+        let Some(snapshots) = self.worker.snapshots.clone() else { return Ok(Vec::new()) };
+        let is_long = first.events > EVENTS_PER_FORK || !self.description.executables.is_empty();
+        // The code that a child reaches would not be counted.
+        if !is_long || losses.len() <= 1 || self.worker.code_meter.is_some() {
+            return Ok(Vec::new());
+        }
+
+        self.worker.announce_progress();
+        let forks = Arc::new(Forks { losses: losses.to_vec(), snapshots, reports: Mutex::default() });
+        self.execute(Execution::striking(Strike::InChildren(forks.clone()), faults), Capture::default())?;
+        if forks.snapshots.is_cancelled() {
+            return Err(RunError::Cancelled);
+        }
+        Ok(std::mem::take(&mut *forks.reports()))
+    }
+}
+
+impl<'a> Execution<'a> {
+    fn striking(strike: Strike, faults: &'a [FrozenFault]) -> Self {
+        Execution { restart: Some(Restart { strike, faults }), ..Execution::default() }
     }
 }
 

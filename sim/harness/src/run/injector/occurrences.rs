@@ -13,20 +13,19 @@ use seedbed_core::base::message_type::{MessageType, SEPARATOR};
 use seedbed_core::base::{NodeId, glob_matches};
 use seedbed_core::observation::occurrence::{Occurrence, OccurrenceListener, SeenCall, SeenMessage, Watch};
 use seedbed_core::world;
-use seedbed_linux::program::{function_has_prefix, prefix_in, system_calls_named};
 use toml::{Spanned, Table, Value};
 
 use super::fire::Point;
 use super::triggers::{Match, same};
 use super::{Injector, Rule};
 use crate::scenario::FaultRule;
-use crate::scenario::when::{Awaited, MessagePattern, PATH, When};
+use crate::scenario::when::{Awaited, MessagePattern, PATH, When, prefix_in, system_calls_named};
 
 /// What a rule keeps in order to match occurrences.
 #[derive(Default)]
 pub(super) struct Matcher {
     /// The system calls that its name stands for.
-    calls: Vec<&'static str>,
+    calls: Vec<String>,
     /// Whether its pattern matches each type that it has met.
     types: Map<MessageType, bool>,
     /// The time of the latest match, and all matches of that nanosecond.
@@ -127,8 +126,9 @@ impl Rule {
             Occurrence::SyscallEntry(call) => when.syscall_entry.is_some() && matcher.has_call(when, call),
             Occurrence::SyscallExit(call) => when.syscall_exit.is_some() && matcher.has_call(when, call),
             Occurrence::Function(name) => is_named(&when.function, name),
-            Occurrence::FirstCall(name) => {
-                when.function.as_deref().and_then(prefix_in).is_some_and(|prefix| function_has_prefix(name, prefix))
+            Occurrence::FirstCall { name, short_name } => {
+                let prefix = when.function.as_deref().and_then(prefix_in);
+                prefix.is_some_and(|prefix| name.starts_with(prefix) || short_name.starts_with(prefix))
             }
         };
         if is_match {
@@ -152,7 +152,7 @@ impl Rule {
         }
         narrowed.insert("node".to_owned(), found.node.name().into());
         narrowed.extend(found.peer.map(|peer| ("peer".to_owned(), peer.name().into())));
-        if let Occurrence::FirstCall(function) = occurrence {
+        if let Occurrence::FirstCall { name: function, .. } = occurrence {
             // The other matches of this nanosecond were calls of other functions.
             narrowed.insert("function".to_owned(), function.into());
             return narrowed;
@@ -191,7 +191,8 @@ impl Matcher {
 
     fn has_call(&self, when: &When, call: &SeenCall) -> bool {
         let has_path = |pattern: &str| call.paths.iter().any(|path| glob_matches(pattern, path));
-        self.calls.contains(&call.name) && when.fields.get(PATH).and_then(Value::as_str).is_none_or(has_path)
+        self.calls.iter().any(|name| name == call.name)
+            && when.fields.get(PATH).and_then(Value::as_str).is_none_or(has_path)
     }
 }
 

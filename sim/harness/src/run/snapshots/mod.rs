@@ -28,10 +28,10 @@ use seedbed_core::world::snapshot::Child;
 pub use seedbed_core::world::snapshot::Usage;
 use serde::{Deserialize, Serialize};
 
+use super::options::Capture;
 use super::prepare::Run;
-use super::report::Report;
 use super::reseed::Reseed;
-use super::{RunError, RunOptions};
+use super::{Executed, RunError};
 
 /// The number of setups that a worker remembers having made. The shrinker tries that many candidates at a time.
 const REMEMBERED: usize = 16;
@@ -67,8 +67,8 @@ pub(super) struct Request {
 enum Reply {
     /// The process with this id makes the run.
     Forked(u32),
-    /// The run has ended. The flag is a field of the report that is not serialized with it.
-    Ended { report: Box<Report>, has_skipped_trial: bool },
+    /// The run has ended.
+    Ended(Box<Executed>),
     /// The run must be made from its start.
     Failed,
 }
@@ -76,7 +76,7 @@ enum Reply {
 /// How a run begins.
 pub(super) enum Beginning {
     /// It has been made from a snapshot.
-    Continued(Box<Report>),
+    Continued(Box<Executed>),
     /// It must be made from its start, and may leave a snapshot with this origin on its way.
     Booted(Option<Origin>),
 }
@@ -102,22 +102,24 @@ impl Snapshots {
     /// Ends the process of the snapshot, and adds its CPU time to that of this process's children.
     pub fn clear(&self) {
         let kept = lock(&self.kept).take();
-        kept.inspect(|snapshot| snapshot.process.end());
+        if let Some(snapshot) = kept {
+            snapshot.process.end();
+        }
     }
 
     /// Makes a run from the snapshot, if that fits.
-    pub(super) fn begin(&self, run: &Run<'_>, options: &RunOptions) -> Result<Beginning, RunError> {
-        let Some(origin) = Origin::of(run, options) else { return Ok(Beginning::Booted(None)) };
+    fn begin(&self, run: &Run<'_>) -> Result<Beginning, RunError> {
+        let Some(origin) = Origin::of(run) else { return Ok(Beginning::Booted(None)) };
         let fitting = lock(&self.kept).clone().filter(|snapshot| snapshot.origin.leads_to(&origin));
         if let Some(Snapshot { process, .. }) = fitting {
             let (path, scenario) = (run.scenario.path().to_owned(), run.scenario.source().to_owned());
-            process.send(&encode(&Request { path, scenario, seed: run.seed, reseed: options.reseed }));
+            process.send(&encode(&Request { path, scenario, seed: run.seed, reseed: run.variant.reseed }));
             if let (Moment::Reseeding(_), Some(snapshot)) = (&origin.moment, &mut *lock(&self.kept)) {
                 // The snapshot itself runs on to a later moment.
                 snapshot.origin = origin.clone();
             }
             match self.await_report(&process) {
-                Some(report) => return Ok(Beginning::Continued(report)),
+                Some(executed) => return Ok(Beginning::Continued(executed)),
                 None if self.is_cancelled() => return Err(RunError::Cancelled),
                 None => {}
             }
@@ -128,20 +130,18 @@ impl Snapshots {
         let is_repeated = seen.contains(&origin.key);
         seen.push_front(origin.key);
         seen.truncate(REMEMBERED);
-        let is_worthwhile = is_repeated || options.reseed.is_some() || run.shares_setup();
+        let is_worthwhile = is_repeated || run.variant.reseed.is_some() || run.shares_setup();
         Ok(Beginning::Booted(is_worthwhile.then(|| origin.for_all_seeds_of(run))))
     }
 
     /// Waits for the report of a child, or of the child that it forks.
-    pub(super) fn await_report(&self, child: &Child) -> Option<Box<Report>> {
+    pub(super) fn await_report(&self, child: &Child) -> Option<Box<Executed>> {
         let mut working = child.pid();
         loop {
             let reply = child.receive(working, &|usage| !self.is_cancelled() && (self.may_continue)(usage))?;
             match bincode::deserialize(&reply).ok()? {
                 Reply::Forked(pid) => working = pid,
-                Reply::Ended { report, has_skipped_trial } => {
-                    return Some(Box::new(Report { has_skipped_trial, ..*report }));
-                }
+                Reply::Ended(executed) => return Some(executed),
                 Reply::Failed => return None,
             }
         }
@@ -149,12 +149,19 @@ impl Snapshots {
 }
 
 impl Run<'_> {
-    /// Whether a child of this process could make the run. What a caller wants to see of its course stays in the child,
-    /// and so would the code that it reaches.
-    pub(super) fn can_fork(&self, options: &RunOptions) -> bool {
-        let RunOptions { recorder, freeze, history, on_history, code_meter, .. } = options;
-        let is_watched = recorder.is_some() || *freeze || *history || on_history.is_some() || code_meter.is_some();
-        self.description.allows_snapshots && !is_watched
+    /// Whether a snapshot could save it its setup.
+    pub(super) fn has_snapshots(&self) -> bool {
+        self.description.allows_snapshots && self.worker.snapshots.is_some() && self.plan.images.is_none()
+    }
+
+    /// Makes the run from a snapshot, if there is one that fits.
+    pub(super) fn try_snapshot(&self, capture: &Capture) -> Result<Beginning, RunError> {
+        // What a caller wants to see of the run would stay in the child, and so would the code that it reaches.
+        let can_fork = self.description.allows_snapshots && capture.is_empty() && self.worker.code_meter.is_none();
+        match &self.worker.snapshots {
+            Some(snapshots) if can_fork => snapshots.begin(self),
+            _ => Ok(Beginning::Booted(None)),
+        }
     }
 }
 

@@ -4,8 +4,8 @@ use seedbed_core::base::Phase;
 use seedbed_core::observation::occurrence::Watch;
 use twox_hash::XxHash3_128;
 
-use crate::run::RunOptions;
 use crate::run::injector::watch_of;
+use crate::run::options::Variant;
 use crate::run::prepare::Run;
 use crate::scenario::{Plan, RunTable};
 
@@ -31,13 +31,14 @@ pub(super) enum Moment {
 
 impl Origin {
     /// The beginning that a run could share. A run with crash images has none, since those depend on all of its plan.
-    pub(super) fn of(run: &Run<'_>, options: &RunOptions) -> Option<Origin> {
+    pub(super) fn of(run: &Run<'_>) -> Option<Origin> {
         if run.plan.images.is_some() {
             return None;
         }
-        let RunOptions { checks, coverage, lossless, reseed, .. } = options;
+        // The plan already has the model of the file system.
+        let Variant { planted, checks, reseed, lossless, model: _ } = &run.variant;
         let mut key =
-            format!("{:?} {}", (checks, coverage, lossless, &run.planted, run.setup_seed()), setup_of(&run.plan));
+            format!("{:?} {}", (checks, run.worker.coverage, lossless, planted, run.setup_seed()), setup_of(&run.plan));
         let moment = match reseed {
             Some(reseed) => {
                 key += &format!("{:?}", (run.scenario.path(), run.scenario.source(), run.seed));

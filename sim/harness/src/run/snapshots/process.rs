@@ -8,7 +8,7 @@ use seedbed_core::world::{self, Passthrough};
 
 use super::origin::{Moment, Origin};
 use super::{Reply, Request, Snapshot, Snapshots, encode, lock};
-use crate::run::report::Report;
+use crate::run::Executed;
 use crate::run::reseed::Reseed;
 
 /// The part that a process has in a run.
@@ -39,7 +39,7 @@ pub(in crate::run) fn take_at(snapshots: Arc<Snapshots>, origin: Origin) {
 /// Called at the beginning of the main phase. In a continuation, it returns the run as which to go on.
 pub(in crate::run) fn at_main_phase() -> Option<Request> {
     let is_due = |role: &Role| matches!(role, Role::Worker(_, Origin { moment: Moment::MainPhase(_), .. }));
-    ROLE.with_borrow(is_due).then(reach_moment).flatten()
+    if ROLE.with_borrow(is_due) { reach_moment() } else { None }
 }
 
 /// Called when a reseeding is due. Returns the reseeding that this process is to perform, which may be a later one.
@@ -101,14 +101,14 @@ pub(in crate::run) fn become_continuation(parent: Parent) {
     ROLE.set(Role::Continuation(parent));
 }
 
-/// In a child, sends the report to the parent, and ends the process.
-pub(in crate::run) fn end_if_child(report: &Report) {
+/// In a child, sends the result to the parent, and ends the process. Any other process gets the result back.
+pub(in crate::run) fn end_if_child(executed: Executed) -> Executed {
     if let Role::Snapshot(parent, _) | Role::Continuation(parent) = ROLE.take() {
         let _passthrough = Passthrough::begin();
         // Only a run from the start can turn these into errors.
-        let has_error = report.start_error.is_some() || world::with(|world| world.host.error.is_some());
-        let ended = || Reply::Ended { report: Box::new(report.clone()), has_skipped_trial: report.has_skipped_trial };
-        parent.send(&encode(&if has_error { Reply::Failed } else { ended() }));
+        let has_error = executed.start_error.is_some() || world::with(|world| world.host.error.is_some());
+        parent.send(&encode(&if has_error { Reply::Failed } else { Reply::Ended(Box::new(executed)) }));
         parent.exit();
     }
+    executed
 }

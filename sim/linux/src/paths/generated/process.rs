@@ -8,7 +8,7 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use libc::{PROT_EXEC, PROT_READ, PROT_WRITE};
-use platform::loader::{Area, Backing, PAGE};
+use loader::{Area, Backing, PAGE};
 use seedbed_core::devices::disk::FileSystem;
 use seedbed_core::world;
 

@@ -2,7 +2,7 @@
 //! happens after a system call, after a preemption, and when an instruction faults.
 
 use libc::{SA_NODEFER, SA_ONSTACK, SA_RESETHAND, SA_RESTART, SIG_DFL, SIGSEGV, SS_DISABLE, SS_ONSTACK};
-use platform::loader::{Context, Delivery, Fault, SignalStack, SignalState};
+use loader::{Context, Delivery, Fault, SignalStack, SignalState};
 use seedbed_core::trace::Kind;
 use seedbed_core::world;
 

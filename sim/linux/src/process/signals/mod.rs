@@ -21,8 +21,8 @@ use std::rc::Rc;
 pub(crate) use delivery::FatalSignal;
 use delivery::{CRASHING, HandledFault, Restart};
 use libc::{SIG_DFL, SIG_IGN};
+use loader::SignalStack;
 use pending::Pending;
-use platform::loader::SignalStack;
 use seedbed_core::base::wait_queue::{IN, WaitQueue};
 
 use super::{Process, StateChange, Thread};

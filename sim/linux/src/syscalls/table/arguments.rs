@@ -2,7 +2,7 @@
 
 use std::marker::PhantomData;
 
-use platform::loader::{Memory, Plain, SignalStack};
+use loader::{Memory, Plain, SignalStack};
 
 use crate::abi::iovec::IoVec;
 use crate::abi::signal::{Action, SIGNALS, SigInfo, SignalSet, set_of, signal_name};

@@ -4,7 +4,7 @@
 //! same level that have no comment, unless they are `Full`.
 
 use libc::{AT_REMOVEDIR, AT_SYMLINK_NOFOLLOW as NOFOLLOW, CLOCK_MONOTONIC, O_CREAT, O_TRUNC, O_WRONLY};
-use platform::loader::{MapRequest, SignalStack};
+use loader::{MapRequest, SignalStack};
 use seedbed_core::base::Errno;
 
 use super::arguments::*;

@@ -14,7 +14,7 @@ mod page;
 
 use arguments::{Naming, Traced};
 pub(crate) use calls::dispatch;
-use platform::loader::Memory;
+use loader::Memory;
 
 use crate::abi::errno::{self, ERESTARTNOINTR, ERESTARTSYS};
 use crate::abi::{Fd, Ptr, Result, Sysno};

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use seedbed::program::{DiskImage, Executables, Program};
+use seedbed::host::Executables;
+use seedbed::program::{DiskImage, Program};
 use seedbed::scenario::Diagnostic;
 use seedbed::{Date, Simulation, Time, time};
 

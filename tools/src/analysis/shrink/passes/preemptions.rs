@@ -103,7 +103,7 @@ struct Breakpoints;
 impl Pass for Breakpoints {
     fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
         let run = &case.file.run;
-        let has_programs = !context.report.host_files.is_empty();
+        let has_programs = context.report.has_programs();
         let needs_schedule = run.get("schedule").and_then(Value::as_str) != Some("fifo");
         let has_sites = run.contains_key("breakpoints") || case.file.preemptions.is_some();
         if !has_programs || !needs_schedule || has_sites || !case.file.faults.is_empty() {
@@ -121,7 +121,7 @@ struct List;
 
 impl Pass for List {
     fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
-        let drawn = &context.report.preemptions;
+        let drawn = &context.report.programs.preemptions;
         match &case.file.preemptions {
             None if !drawn.is_empty() => vec![with(case, []), with(case, drawn.clone())],
             // Removing entries that have not occurred has no effect on the run.

@@ -4,13 +4,14 @@ use toml::{Table, Value};
 
 use super::{Context, Pass, nodes};
 use crate::analysis::shrink::case::{Case, Section};
+use crate::catalog::programs;
 
 /// Resets settings to their defaults: whole tables first, then single keys.
 pub(crate) struct Settings;
 
 impl Pass for Settings {
     fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
-        let is_builtin = builtin::names().any(|name| name == context.entry.description.name);
+        let is_builtin = programs::SYSTEMS.contains(&context.entry.description.name.as_str());
         let mut all = Vec::new();
         for section in Section::ALL {
             // Without one of its arguments a program is another system, which may fail for another reason.

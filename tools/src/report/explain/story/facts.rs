@@ -9,6 +9,7 @@ use seedbed::{Addr, Failure};
 use super::deliveries::{self, Fate};
 use super::operations;
 use super::subjects::Subjects;
+use crate::catalog::programs;
 use crate::exec::recording::Recording;
 use crate::report::explain::damage::Damage;
 use crate::report::explain::spans::{self, Span, SpanKind};
@@ -118,6 +119,6 @@ impl<'a> Facts<'a> {
 
     /// Whether the run is one of `dst test`, whose only node is the test.
     pub(super) fn is_of_test(&self) -> bool {
-        self.run.report.system == builtin::TEST
+        self.run.report.system == programs::TEST
     }
 }

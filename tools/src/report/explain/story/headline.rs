@@ -53,7 +53,7 @@ pub(super) fn of(facts: &Facts<'_>, precision: Precision) -> Vec<String> {
         let more = text::count(omitted_faults as u64, "more fault");
         lines.push(format!("This timeline omits {more}; `dst shrink` removes those that do not matter."));
     }
-    let count = facts.run.report.preemptions.len();
+    let count = facts.run.report.programs.preemptions.len();
     if count > threads::FEW && !threads::preemptions(facts).is_empty() {
         let advice = "The longest are listed, but they may be irrelevant; `dst shrink` finds those that matter.";
         lines.push(format!("The run has {count} preemptions. {advice}"));

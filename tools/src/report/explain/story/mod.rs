@@ -80,11 +80,11 @@ impl Story {
         if run.has_programs() {
             notes.extend(addresses::legend(run, texts));
         }
-        if !report.declined.is_empty() {
-            let declined: Vec<&str> = report.declined.iter().map(String::as_str).collect();
+        if !report.programs.declined.is_empty() {
+            let declined: Vec<&str> = report.programs.declined.iter().map(String::as_str).collect();
             notes.push(format!("programs made requests that the simulator declined: {}", declined.join(", ")));
         }
-        notes.extend(report.hints.iter().cloned());
+        notes.extend(report.programs.hints.iter().cloned());
 
         Story {
             title: format!("FAIL {} at {}: {of}", failure.signature, Stamp(failure.at_ns)),

@@ -6,6 +6,7 @@ use seedbed::trace::{Goroutines, Payload, Preemption, Record};
 use super::facts::Facts;
 use super::groups::{Group, singletons};
 use crate::base::text::{self, count};
+use crate::catalog::programs;
 use crate::exec::recording::Recording;
 
 /// If a run has at most this many preemptions at sites, as a shrunk run does, the story includes all of them.
@@ -25,11 +26,11 @@ const MAX_FRAMES: usize = 8;
 pub(super) fn preemptions(facts: &Facts<'_>) -> Vec<Group> {
     let (run, clients) = (facts.run, &facts.clients);
     let has_servers = run.nodes.len() > clients.len();
-    let are_few = (1..=FEW).contains(&run.report.preemptions.len());
+    let are_few = (1..=FEW).contains(&run.report.programs.preemptions.len());
     // A Go test goes on after its first failure, but nothing that follows can have caused that.
     let goroutines = last_goroutines(run, facts.at);
     let end = match goroutines.first() {
-        Some((event, _)) if builtin::is_test_failure(&facts.failure.kind) => *event,
+        Some((event, _)) if programs::is_test_failure(&facts.failure.kind) => *event,
         _ => facts.at,
     };
     let records = &run.records[..end];

@@ -1,0 +1,88 @@
+//! All that the simulator, the harness and the commands know about programs.
+//!
+//! The loader and the model of Linux are compiled only with the feature `programs`, and only for x86-64 Linux. They
+//! implement the two traits of this module. A system reaches them by declaring an executable, so a system without one
+//! needs neither.
+//!
+//! | items | purpose |
+//! |---|---|
+//! | [`DynExecutable`], [`Runtime`] | an executable that a system declares, and the layer that runs it |
+//! | [`Executables`] | where the runs of this process find their executables |
+//! | [`HostFiles`], [`processor`] | what a run has used of the host |
+//! | [`CodeMeter`], [`ReachedCode`], [`CodeMap`] | code coverage |
+//! | [`RunningThread`] | a thread at a breakpoint of a replay |
+
+mod executables;
+mod files;
+
+use std::fmt::Debug;
+use std::path::PathBuf;
+
+pub use executables::Executables;
+pub use files::HostFiles;
+pub use platform::code::{BlockLine, CodeMap, CodeMeter, MappedFunction, ReachedBlocks, ReachedCode, SourceFile};
+pub use platform::processor::describe as processor;
+use serde::{Serialize, Serializer};
+
+/// An executable that a system declares. `seedbed::program::Executable` implements it.
+pub trait DynExecutable: Debug + Send + Sync {
+    /// Returns the name by which nodes start it.
+    fn name(&self) -> &str;
+
+    /// Returns its name and its source. Two executables are the same if these are equal.
+    fn to_json(&self) -> serde_json::Value;
+
+    /// Returns whether [`prepare`](DynExecutable::prepare) builds it, which may take minutes.
+    fn is_built(&self) -> bool;
+
+    /// Builds or locates it, adds it to the [`Executables`] of this process, and returns its path. Call this method
+    /// outside a run.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the executable does not build, is not installed, or cannot be loaded on this host.
+    fn prepare(&self) -> Result<PathBuf, ExecutableError>;
+
+    /// Returns the layer that runs it.
+    fn runtime(&self) -> &'static dyn Runtime;
+}
+
+impl PartialEq for dyn DynExecutable {
+    fn eq(&self, other: &Self) -> bool {
+        self.to_json() == other.to_json()
+    }
+}
+
+impl Serialize for dyn DynExecutable {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.to_json().serialize(serializer)
+    }
+}
+
+/// The layer that runs programs. The harness asks it for the names that a trigger may wait for.
+pub trait Runtime {
+    /// Returns the names of all system calls that are simulated.
+    fn system_calls(&self) -> Vec<&'static str>;
+
+    /// Returns whether a program of the current run has had this function, for which the run has watched. With
+    /// `is_prefix`, any function whose name begins with `name` counts.
+    fn has_function(&self, name: &str, is_prefix: bool) -> bool;
+
+    /// Returns the names of the functions that the programs of the current run have, if it has watched for any.
+    fn functions(&self) -> Vec<String>;
+}
+
+/// An executable cannot be built, found or loaded. The message explains how to fix the problem.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct ExecutableError(pub String);
+
+/// A thread of a program, in the middle of a system call.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RunningThread {
+    /// The backtrace: one line that identifies the thread, followed by one line for each of the program's frames,
+    /// innermost first.
+    pub backtrace: String,
+    /// The executable and its libraries, each with the address at which it is loaded.
+    pub objects: Vec<(PathBuf, usize)>,
+}

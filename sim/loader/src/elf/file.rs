@@ -1,0 +1,288 @@
+//! Files of the host that programs read: executables, libraries and others.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, OnceLock};
+
+use object::LittleEndian as Le;
+use object::elf::{EM_X86_64, ET_DYN, ET_EXEC, FileHeader64, PT_LOAD, ProgramHeader64};
+use object::read::elf::{FileHeader, ProgramHeader, SectionTable};
+
+use super::Frame;
+use super::accesses::Accesses;
+use super::emulated::{self, Emulated};
+use super::functions::Entry;
+use super::go::Sites;
+use super::sanitizer::{self, Sanitizer};
+use super::sites::{self, Site};
+use crate::base::{FIXED, LoadError, PAGE, is_denial, memory_file};
+
+/// A file that is mapped for reading. It keeps its contents if its name is given to another file, which is how
+/// linkers and package managers replace files.
+#[derive(Debug)]
+pub struct MappedFile {
+    path: PathBuf,
+    /// Only ELF files stay open: a process may have few descriptors, and a mounted directory many files.
+    pub(crate) file: Option<File>,
+    /// Whether it is a copy in memory, so that its path does not exist on the host.
+    pub(crate) is_in_memory: bool,
+    /// The numbers of its device and its inode.
+    identity: (u64, u64),
+    /// The address of the simulator's mapping of the file.
+    address: usize,
+    len: usize,
+    /// A cache of the frames at each address that has occurred in a backtrace.
+    pub(crate) frames: Mutex<BTreeMap<u64, Vec<Frame>>>,
+    /// A cache of the functions with each name that a run has asked for.
+    pub(crate) entries: Mutex<BTreeMap<String, Vec<Entry>>>,
+    go_sites: OnceLock<Option<Sites>>,
+    synchronization_sites: OnceLock<Vec<Site>>,
+    accesses: OnceLock<Accesses>,
+    emulated: OnceLock<Vec<Emulated>>,
+    sanitizer: OnceLock<Option<Sanitizer>>,
+}
+
+/// The headers of an ELF file.
+pub(crate) struct Elf<'a> {
+    pub header: &'a FileHeader64<Le>,
+    pub segments: &'a [ProgramHeader64<Le>],
+}
+
+impl Elf<'_> {
+    pub(crate) fn has_fixed_addresses(&self) -> bool {
+        self.header.e_type(Le) == ET_EXEC
+    }
+
+    /// The link-time address at which its last page ends.
+    pub(crate) fn end(&self) -> usize {
+        let end = self.loads().map(|load| load.p_vaddr(Le) + load.p_memsz(Le)).max().unwrap_or(0);
+        (end as usize).next_multiple_of(PAGE)
+    }
+
+    /// The `PT_LOAD` segments.
+    pub(crate) fn loads(&self) -> impl Iterator<Item = &ProgramHeader64<Le>> {
+        self.segments.iter().filter(|segment| segment.p_type(Le) == PT_LOAD)
+    }
+
+    /// The bytes of a file from a virtual address to the end of its segment.
+    pub(crate) fn bytes_at<'a>(&self, file: &'a MappedFile, address: u64) -> Option<&'a [u8]> {
+        self.loads().find_map(|load| {
+            let within = address.checked_sub(load.p_vaddr(Le)).filter(|within| *within < load.p_filesz(Le))?;
+            load.data(Le, file.bytes()).ok()?.get(within as usize..)
+        })
+    }
+
+    /// The offset in the file of the byte at a virtual address.
+    pub(crate) fn offset_of(&self, address: u64) -> Option<u64> {
+        self.loads().find_map(|load| {
+            let within = address.checked_sub(load.p_vaddr(Le)).filter(|within| *within < load.p_filesz(Le))?;
+            load.p_offset(Le).checked_add(within)
+        })
+    }
+
+    /// The virtual address of the byte at an offset.
+    pub(crate) fn address_of(&self, offset: u64) -> Option<u64> {
+        self.loads().find_map(|load| {
+            let within = offset.checked_sub(load.p_offset(Le)).filter(|within| *within < load.p_filesz(Le))?;
+            load.p_vaddr(Le).checked_add(within)
+        })
+    }
+}
+
+impl MappedFile {
+    /// Opens a regular file.
+    pub fn open(path: &Path) -> io::Result<MappedFile> {
+        MappedFile::of(path, File::open(path)?)
+    }
+
+    /// The library that makes frequent system calls through the gate, without a trap: see `guest/preload.rs`.
+    pub fn preloaded_library() -> io::Result<MappedFile> {
+        MappedFile::in_memory(Path::new(""), include_bytes!(concat!(env!("OUT_DIR"), "/preload.so")))
+    }
+
+    /// A copy of an executable that the host does not have. The path only names it.
+    pub fn in_memory(path: &Path, bytes: &[u8]) -> io::Result<MappedFile> {
+        let mut file = memory_file()?;
+        file.write_all(bytes)?;
+        let mut mapped = MappedFile::of(path, file)?;
+        mapped.is_in_memory = true;
+        Ok(mapped)
+    }
+
+    fn of(path: &Path, file: File) -> io::Result<MappedFile> {
+        let metadata = file.metadata()?;
+        let len = metadata.len() as usize;
+        let identity = (metadata.dev(), metadata.ino());
+        // mmap(2) refuses a length of 0, so an empty file gets a mapping of one byte, which is never read.
+        // SAFETY: without `MAP_FIXED`, the kernel chooses addresses that are not in use.
+        let address =
+            unsafe { libc::mmap(0 as _, len.max(1), libc::PROT_READ, libc::MAP_PRIVATE, file.as_raw_fd(), 0) };
+        if address == libc::MAP_FAILED {
+            return Err(io::Error::last_os_error());
+        }
+        let mut mapped = MappedFile {
+            path: path.to_owned(),
+            file: None,
+            is_in_memory: false,
+            identity,
+            address: address as usize,
+            len,
+            frames: Mutex::default(),
+            entries: Mutex::default(),
+            go_sites: OnceLock::new(),
+            synchronization_sites: OnceLock::new(),
+            accesses: OnceLock::new(),
+            emulated: OnceLock::new(),
+            sanitizer: OnceLock::new(),
+        };
+        if mapped.is_elf() {
+            mapped.file = Some(file);
+        }
+        Ok(mapped)
+    }
+
+    fn is_elf(&self) -> bool {
+        self.bytes().starts_with(b"\x7fELF")
+    }
+
+    /// What the loader changes in its code, if it is a Go executable.
+    pub(crate) fn go_sites(&self) -> Option<&Sites> {
+        self.go_sites.get_or_init(|| Sites::of(self)).as_ref()
+    }
+
+    /// The instructions at which its threads synchronize. The first call decodes all of its code.
+    pub(crate) fn synchronization_sites(&self) -> &[Site] {
+        self.synchronization_sites.get_or_init(|| sites::synchronizing(self))
+    }
+
+    /// The plain loads and stores of its own code. The first call decodes that code.
+    pub(crate) fn accesses(&self) -> &Accesses {
+        self.accesses.get_or_init(|| Accesses::of(self))
+    }
+
+    /// Whether it is a Go executable of a known release.
+    pub fn is_go(&self) -> bool {
+        self.go_sites().is_some()
+    }
+
+    /// The instructions that the simulator emulates, in the order of their addresses.
+    pub(crate) fn emulated(&self) -> &[Emulated] {
+        self.emulated.get_or_init(|| emulated::find(self))
+    }
+
+    /// The sanitizer with which it was built, if any.
+    pub fn sanitizer(&self) -> Option<Sanitizer> {
+        *self.sanitizer.get_or_init(|| sanitizer::find(self))
+    }
+
+    /// Fails if it was built with a sanitizer that cannot work in the simulator.
+    fn check_sanitizer(&self) -> Result<(), LoadError> {
+        const LAYOUT: &str = "needs its program at addresses that the simulator itself has";
+        let (name, why, flag) = match self.sanitizer() {
+            None | Some(Sanitizer::Address | Sanitizer::Undefined | Sanitizer::GoRace) => return Ok(()),
+            Some(Sanitizer::Thread) => ("ThreadSanitizer", LAYOUT, "thread"),
+            Some(Sanitizer::Memory) => ("MemorySanitizer", LAYOUT, "memory"),
+            Some(Sanitizer::Leak) => ("LeakSanitizer", "needs ptrace(2)", "leak"),
+        };
+        Err(self.error(&format!("is built with {name}, which {why}: build it without `-fsanitize={flag}`")))
+    }
+
+    /// The name of an address for which it has no symbol.
+    pub(crate) fn name_of(&self, address: u64) -> String {
+        format!("{}+{address:#x}", self.path.file_name().unwrap_or_default().display())
+    }
+
+    /// Opens the file again. Fails with `ESTALE` if its path refers to another file by now.
+    pub(crate) fn reopen(&self) -> io::Result<File> {
+        let file = File::open(&self.path)?;
+        let metadata = file.metadata()?;
+        let is_same = (metadata.dev(), metadata.ino()) == self.identity;
+        if is_same { Ok(file) } else { Err(io::Error::from_raw_os_error(libc::ESTALE)) }
+    }
+
+    /// The path by which it was opened; empty for the preloaded library.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The contents.
+    pub fn bytes(&self) -> &[u8] {
+        // SAFETY: the mapping lives as long as `self`. Nobody writes to an executable while it runs.
+        unsafe { std::slice::from_raw_parts(self.address as *const u8, self.len) }
+    }
+
+    /// Checks that the file is a program that can be loaded, and returns its dynamic linker unless it is static.
+    pub fn interpreter(&self) -> Result<Option<&str>, LoadError> {
+        self.check_sanitizer()?;
+        let mut paths = self.elf()?.segments.iter().map(|segment| segment.interpreter(Le, self.bytes()));
+        let Some(path) = paths.find_map(Result::transpose) else { return Ok(None) };
+        match path.map(str::from_utf8) {
+            Ok(Ok(path)) => Ok(Some(path)),
+            _ => Err(self.error("is damaged: the path of its dynamic linker is invalid")),
+        }
+    }
+
+    fn error(&self, what: &str) -> LoadError {
+        LoadError::Program(format!("{} {what}", self.path.display()))
+    }
+
+    /// Explains an error of [`AddressSpace::mmap`](crate::AddressSpace::mmap) with this file.
+    pub fn cannot_map(&self, errno: i32) -> LoadError {
+        let error = io::Error::from_raw_os_error(errno);
+        if matches!(errno, libc::ESTALE | libc::EMFILE) {
+            return LoadError::denied(&format!("to open {} again", self.path.display()), &error);
+        }
+        if !is_denial(errno) {
+            return self.error(&format!("cannot be mapped: {error}"));
+        }
+        if self.is_in_memory {
+            return LoadError::denied("an executable mmap of a memfd_create file", &error);
+        }
+        let help = "move it to a file system that is not mounted with `noexec`, or change the security policy";
+        LoadError::Host(format!("the host refuses to map {} as code: {error}; {help}", self.path.display()))
+    }
+
+    /// Its section headers, or `None` if it is not a valid ELF file.
+    pub(crate) fn sections(&self) -> Option<SectionTable<'_, FileHeader64<Le>>> {
+        self.elf().ok()?.header.sections(Le, self.bytes()).ok()
+    }
+
+    /// Parses its ELF headers, and checks that its segments can be loaded.
+    pub(crate) fn elf(&self) -> Result<Elf<'_>, LoadError> {
+        let bytes = self.bytes();
+        let header = FileHeader64::<Le>::parse(bytes).ok().filter(|header| header.e_machine(Le) == EM_X86_64);
+        let Some(header) = header else {
+            return Err(self.error("is not an ELF executable for x86-64: build it for x86_64-unknown-linux-gnu"));
+        };
+        let elf = Elf { header, segments: header.program_headers(Le, bytes).unwrap_or_default() };
+        let is_valid = |load: &ProgramHeader64<Le>| {
+            // The limit is 8 GiB, half of a slot.
+            let is_small = load.p_vaddr(Le).saturating_add(load.p_memsz(Le)) < 1 << 33;
+            // elf(5) requires the address and the offset to be congruent modulo the size of a page.
+            let is_aligned = load.p_vaddr(Le).wrapping_sub(load.p_offset(Le)).is_multiple_of(PAGE as u64);
+            is_small && is_aligned && load.p_filesz(Le) <= load.p_memsz(Le) && load.data(Le, bytes).is_ok()
+        };
+
+        if ![ET_DYN, ET_EXEC].contains(&header.e_type(Le)) {
+            return Err(self.error("is an object file, expected an executable: link it"));
+        }
+        if elf.loads().next().is_none() || !elf.loads().all(is_valid) {
+            return Err(self.error("is truncated or damaged: build or install it again"));
+        }
+        if elf.has_fixed_addresses() && elf.end() > FIXED.end {
+            return Err(self.error("has fixed addresses above 2 GiB: build it as a position-independent executable"));
+        }
+        Ok(elf)
+    }
+}
+
+impl Drop for MappedFile {
+    fn drop(&mut self) {
+        // SAFETY: this value owns the mapping, and no borrow of it is left.
+        unsafe { libc::munmap(self.address as _, self.len.max(1)) };
+    }
+}

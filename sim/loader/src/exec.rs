@@ -1,0 +1,286 @@
+//! Loads a program as execve(2) does: maps the executable and its dynamic linker, and builds the initial stack that the
+//! System V ABI for x86-64 specifies in section 3.4.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use libc::{PROT_EXEC, PROT_READ, PROT_WRITE};
+use object::LittleEndian as Le;
+use object::elf::{PF_R, PF_W, PF_X, PT_GNU_RELRO, ProgramHeader64};
+use object::read::elf::{FileHeader, ProgramHeader};
+
+use crate::base::{Backing, LoadError, PAGE, VDSO, is_denial};
+use crate::breakpoints::Selection;
+use crate::code::OneShots;
+use crate::elf::{Elf, MappedFile};
+use crate::patch::go;
+use crate::space::{AddressSpace, MapRequest, Source};
+use crate::thread::{Context, MIN_SIGNAL_STACK};
+use platform::code::CodeMeter;
+
+/// The usual size of the main thread's stack in bytes. A lower `RLIMIT_STACK` does not reduce it.
+pub const STACK: usize = 8 << 20;
+
+/// The maximum size of the main thread's stack, which it gets if `RLIMIT_STACK` is unlimited.
+const MAX_STACK: usize = 1 << 30;
+
+/// The unmapped bytes below the stack, which catch frames that would skip a single guard page. Linux's default
+/// `stack_guard_gap` has the same size.
+const STACK_GUARD_GAP: usize = 1 << 20;
+
+/// The maximum size in bytes of the arguments and the environment, with their pointers. As in execve(2), it is a
+/// quarter of the stack.
+pub const MAX_ARGUMENTS: usize = STACK / 4;
+
+/// How far the program break can move. When brk(2) fails, the C library gets further memory from mmap(2).
+const HEAP: usize = 1 << 30;
+
+/// The text of `AT_PLATFORM`.
+const PLATFORM: &[u8] = b"x86_64\0";
+
+/// What a process starts with.
+pub struct Exec<'a> {
+    /// The program.
+    pub executable: &'a Arc<MappedFile>,
+    /// The file that [`MappedFile::interpreter`] names.
+    pub linker: Option<&'a Arc<MappedFile>>,
+    /// The text of `AT_EXECFN`.
+    pub path: &'a [u8],
+    /// The arguments, beginning with the program's name.
+    pub args: &'a [Vec<u8>],
+    /// The environment variables, as `NAME=VALUE`.
+    pub env: &'a [Vec<u8>],
+    /// The soft value of `RLIMIT_STACK`, in bytes.
+    pub stack_limit: u64,
+    /// The user id, which also serves as the group id.
+    pub user: u32,
+    /// The bytes of `AT_RANDOM`, from which the C library makes its stack canary.
+    pub random: [u8; 16],
+    /// The breakpoints. Executables with fixed addresses keep those of their first start in a run.
+    pub breakpoints: Rc<Selection>,
+    /// Measures the code coverage of the executable.
+    pub meter: Option<&'a CodeMeter>,
+}
+
+impl AddressSpace {
+    /// Loads a program into this empty address space, and returns its main thread.
+    pub fn exec(&mut self, exec: &Exec) -> Result<Context, LoadError> {
+        let failed = |errno| {
+            if is_denial(errno) {
+                LoadError::denied("mmap", &std::io::Error::from_raw_os_error(errno))
+            } else {
+                exec.executable.cannot_map(errno)
+            }
+        };
+
+        let stack_size = (exec.stack_limit as usize).clamp(STACK, MAX_STACK).next_multiple_of(PAGE);
+        let top = self.reserve(stack_size + STACK_GUARD_GAP).map_err(failed)?.end;
+        let stack_range = top - stack_size..top;
+        self.mmap(MapRequest::fixed(stack_range.clone(), PROT_READ | PROT_WRITE), Source::Zeros).map_err(failed)?;
+        self.update(&stack_range, |area| area.backing = Backing::Stack);
+
+        // Every Go program asks for the same addresses for its heap, and all of that would move at each switch between
+        // two of them. Only the race detector needs those addresses.
+        self.layout.ignores_hints = exec.executable.go_sites().is_some_and(|sites| !sites.has_race_detector);
+        let elf = exec.executable.elf()?;
+        let base = self.load_executable(exec, &elf)?;
+
+        let heap = self.reserve(HEAP).map_err(failed)?;
+        self.layout.heap = heap.start..heap.start;
+        self.layout.heap_limit = heap.end;
+
+        // A dynamically linked program starts in its dynamic linker, which finds the entry point in `AT_ENTRY`.
+        let entry = base.wrapping_add(elf.header.e_entry(Le) as usize);
+        let mut first_instruction = entry;
+        let mut linker_base = 0;
+        if let Some(linker) = exec.linker {
+            let elf = linker.elf()?;
+            let range = self.reserve(elf.end()).map_err(failed)?;
+            self.load(linker, &elf, range.start, None).map_err(|errno| linker.cannot_map(errno))?;
+            linker_base = range.start;
+            first_instruction = linker_base.wrapping_add(elf.header.e_entry(Le) as usize);
+            // The dynamic linker of musl is also its C library, so its system calls are those of the program.
+            let is_musl = exec.executable.interpreter()?.is_some_and(|path| path.contains("ld-musl"));
+            self.layout.linker = if is_musl { 0..0 } else { range };
+        }
+        self.selection = Some(exec.breakpoints.clone());
+
+        let auxiliary = [
+            (libc::AT_SYSINFO_EHDR, VDSO),
+            (libc::AT_PHDR, base + elf.address_of(elf.header.e_phoff(Le)).unwrap_or(0) as usize),
+            (libc::AT_PHENT, elf.header.e_phentsize(Le).into()),
+            (libc::AT_PHNUM, elf.segments.len()),
+            (libc::AT_BASE, linker_base),
+            (libc::AT_ENTRY, entry),
+            (libc::AT_PAGESZ, PAGE),
+            (libc::AT_CLKTCK, 100),
+            (libc::AT_SECURE, 0),
+            (libc::AT_UID, exec.user as usize),
+            (libc::AT_EUID, exec.user as usize),
+            (libc::AT_GID, exec.user as usize),
+            (libc::AT_EGID, exec.user as usize),
+            (libc::AT_MINSIGSTKSZ, MIN_SIGNAL_STACK),
+        ];
+        let stack = initial_stack(exec, top, &auxiliary).filter(|stack| stack.len() < STACK / 2);
+        let stack = stack.ok_or_else(|| failed(libc::E2BIG))?;
+        let stack_pointer = top - stack.len();
+        self.memory().write_bytes(stack_pointer, &stack).map_err(|_| failed(libc::EFAULT))?;
+
+        let [_argc, argv0]: [usize; 2] = self.memory().read(stack_pointer).expect("the stack was just written");
+        let arguments_len: usize = exec.args.iter().map(|arg| arg.len() + 1).sum();
+        self.layout.arguments = argv0..argv0 + arguments_len;
+
+        // The signal handlers recognize a program by its thread pointer. So that must lie in the address space even
+        // before the C library sets it.
+        let thread_pointer = self.memory().start;
+        Ok(Context::new(first_instruction, stack_pointer, thread_pointer))
+    }
+
+    /// Maps an executable and sets its breakpoints. Returns the load bias: the difference between its addresses in
+    /// memory and its link-time addresses.
+    fn load_executable(&mut self, exec: &Exec, elf: &Elf) -> Result<usize, LoadError> {
+        let file = exec.executable;
+        let cannot_map = |errno| file.cannot_map(errno);
+        // A report could not read the symbols of a file that the host does not have.
+        let one_shots = match exec.meter {
+            Some(meter) if !file.is_in_memory => Some(OneShots::of(meter, file)?),
+            _ => None,
+        };
+        let load = |space: &mut AddressSpace, base| {
+            space.load(file, elf, base, one_shots.as_ref())?;
+            if let Some(sites) = file.go_sites() {
+                space.patch_go(base, base + elf.end(), sites)?;
+            }
+            space.set_breakpoints_in_executable(&exec.breakpoints)
+        };
+
+        if elf.has_fixed_addresses() {
+            self.load_fixed(file, |space| {
+                load(space, 0).map_err(cannot_map)?;
+                space.merge_data_mappings(elf).map_err(cannot_map)
+            })?;
+            return Ok(0);
+        }
+
+        let stubs_len = if file.is_go() { go::STUBS } else { 0 };
+        let base = self.reserve(elf.end() + stubs_len).map_err(cannot_map)?.start;
+        load(self, base).map_err(cannot_map)?;
+        Ok(base)
+    }
+
+    /// Makes the data of an executable with fixed addresses one anonymous mapping. It would otherwise be three (the
+    /// RELRO part, `.data` and `.bss`), and a switch between its processes would have to move each of them. The
+    /// executable then behaves as if it had been linked with `-z norelro`.
+    fn merge_data_mappings(&mut self, elf: &Elf) -> Result<(), i32> {
+        for load in elf.loads().filter(|load| load.p_flags(Le) == PF_R | PF_W && load.p_memsz(Le) > 0) {
+            let start = load.p_vaddr(Le) as usize / PAGE * PAGE;
+            let file_end = (load.p_vaddr(Le) + load.p_filesz(Le)) as usize;
+            let end = (load.p_vaddr(Le) + load.p_memsz(Le)) as usize;
+
+            let mut bytes = Vec::new();
+            self.memory().read_bytes(start, file_end - start, &mut bytes).map_err(|_| libc::ENOEXEC)?;
+            self.mmap(MapRequest::fixed(start..end, PROT_READ | PROT_WRITE), Source::Zeros)?;
+            self.memory().write_bytes(start, &bytes).map_err(|_| libc::ENOEXEC)?;
+        }
+
+        // The C library would split the mapping again by making the range of `PT_GNU_RELRO` read-only. So the type of
+        // that program header, which is its first field, is erased in memory.
+        let Some(relro) = elf.segments.iter().position(|segment| segment.p_type(Le) == PT_GNU_RELRO) else {
+            return Ok(());
+        };
+        let Some(headers) = elf.address_of(elf.header.e_phoff(Le)) else { return Ok(()) };
+        let header = headers as usize + size_of_val(&elf.segments[..relro]);
+        self.with_writable(header, |memory| memory.write(header, libc::PT_NULL))
+    }
+
+    /// Maps the `PT_LOAD` segments of a file, each at its link-time address plus `base`.
+    fn load(
+        &mut self,
+        file: &Arc<MappedFile>,
+        elf: &Elf,
+        base: usize,
+        one_shots: Option<&Arc<OneShots>>,
+    ) -> Result<(), i32> {
+        for load in elf.loads() {
+            let start = base + load.p_vaddr(Le) as usize;
+            let file_end = start + load.p_filesz(Le) as usize;
+            let end = start + load.p_memsz(Le) as usize;
+            let first_page = start - start % PAGE;
+            let file_pages_end = file_end.next_multiple_of(PAGE);
+            let protection = protection_of(load);
+            let is_code = protection & PROT_EXEC != 0;
+
+            if file_end > first_page {
+                let offset = load.p_offset(Le) - (start - first_page) as u64;
+                let one_shots = if is_code { one_shots } else { None };
+                self.map(MapRequest::fixed(first_page..file_end, protection), Source::Host(file, offset), one_shots)?;
+                if is_code {
+                    self.set_emulation_breakpoints()?;
+                }
+            }
+
+            // The bytes from `p_filesz` to `p_memsz` are zeros (see elf(5)). They begin within the last page that is
+            // mapped from the file, and continue in anonymous pages.
+            if end > file_end {
+                let zeros = &[0; PAGE][..file_pages_end - file_end];
+                self.memory().write_bytes(file_end, zeros).map_err(|_| libc::ENOEXEC)?;
+            }
+            if end > file_pages_end {
+                self.mmap(MapRequest::fixed(file_pages_end..end, protection), Source::Zeros)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The `PROT_` flags that correspond to the `PF_` flags of a segment.
+fn protection_of(segment: &ProgramHeader64<Le>) -> i32 {
+    let mut protection = 0;
+    for (flag, permission) in [(PF_R, PROT_READ), (PF_W, PROT_WRITE), (PF_X, PROT_EXEC)] {
+        if segment.p_flags(Le) & flag == flag {
+            protection |= permission;
+        }
+    }
+    protection
+}
+
+/// The initial contents of a stack that ends at `top`, or `None` if they do not fit below that address.
+///
+/// From the stack pointer upwards they are `argc`, the pointers to the arguments, the pointers to the environment
+/// variables, the auxiliary vector, and the data that all of these point to.
+fn initial_stack(exec: &Exec, top: usize, auxiliary: &[(u64, usize)]) -> Option<Vec<u8>> {
+    let strings_len: usize = exec.args.iter().chain(exec.env).map(|text| text.len() + 1).sum();
+    let path_len = exec.path.len() + 1;
+    // As on Linux, a null word ends the stack.
+    let unpadded_len = exec.random.len() + PLATFORM.len() + strings_len + path_len + size_of::<usize>();
+    let data_len = unpadded_len.next_multiple_of(16);
+    let data_start = top.checked_sub(data_len)?;
+
+    let mut data = [&exec.random, PLATFORM].concat();
+    let mut words = vec![exec.args.len()];
+    for texts in [exec.args, exec.env] {
+        for text in texts {
+            words.push(data_start + data.len());
+            data.extend(text);
+            data.push(0);
+        }
+        words.push(0);
+    }
+
+    let pointers = [
+        (libc::AT_RANDOM, data_start),
+        (libc::AT_PLATFORM, data_start + exec.random.len()),
+        (libc::AT_EXECFN, data_start + data.len()),
+        (libc::AT_NULL, 0),
+    ];
+    data.extend(exec.path);
+    for &(key, value) in auxiliary.iter().chain(&pointers) {
+        words.extend([key as usize, value]);
+    }
+
+    // The ABI requires a stack pointer that is a multiple of 16.
+    words.resize(words.len().next_multiple_of(2), 0);
+    // This adds the NUL of the path, the padding and the null word.
+    data.resize(data_len, 0);
+    Some(words.into_iter().flat_map(usize::to_ne_bytes).chain(data).collect())
+}
