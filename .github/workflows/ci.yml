@@ -1,4 +1,4 @@
-# Each change: the default steps of `.ci/run`.
+# Each change: the default steps of `.ci/run`, and the native systems on a Mac.
 name: ci
 
 on:
@@ -32,3 +32,13 @@ jobs:
       - name: Let git read the checkout, which belongs to another user
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install 1.95.0 --profile minimal && rustup default 1.95.0
+      - run: cargo dst sweep --seeds 60 --strict --verify scenarios/*/swarm.toml

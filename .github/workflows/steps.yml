@@ -61,6 +61,8 @@ jobs:
           - existing_go_tests
           - workflows
           - peers
+          - macos
+          - aarch64
           - slurm
           - kubernetes
           - differential
