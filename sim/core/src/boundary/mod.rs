@@ -130,6 +130,7 @@ fn in_new_world(config: Config, program: &mut dyn FnMut()) -> Result<(), Harness
         match world::with(|world| world.host.error.take()) {
             Some(HostError::Denied(why)) => Err(HarnessError::Host(why)),
             Some(HostError::NotCopied(path)) => Err(HarnessError::NotCopied(path)),
+            Some(HostError::Panic(message)) => Err(HarnessError::Panic(message)),
             None => ended.map_err(|panic| HarnessError::Panic(panic.message())),
         }
     })

@@ -92,7 +92,7 @@ impl Simulation {
     pub fn run<R: Send>(self, program: impl FnOnce(&Sim) -> R + Send) -> Result<Simulated<R>, HarnessError> {
         boundary::enter(self.0, || {
             let value = program(&Sim { _private: () });
-            world::with(|world| world.assert_invariants());
+            world::assert_invariants();
             world::end();
             world::with(|world| Simulated {
                 value,

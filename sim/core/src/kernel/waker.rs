@@ -73,6 +73,18 @@ pub(crate) enum Waiter {
 }
 
 impl Kernel {
+    /// Whether the task of a waker exists, is not running, and has not been woken.
+    pub fn is_asleep(&self, waker: &Waker) -> bool {
+        let task = self.wakers.task_of(waker).and_then(|id| self.tasks.get(id));
+        task.is_some_and(|task| task.future.is_some() && !task.scheduled)
+    }
+
+    /// Whether a timer is set for the task of a waker. It takes time in proportion to the number of timers.
+    pub fn has_timer(&self, waker: &Waker) -> bool {
+        let task = self.wakers.task_of(waker);
+        self.timers.iter().any(|(_, waiter)| matches!(waiter, Waiter::Task(id) if Some(*id) == task))
+    }
+
     /// Wakes the task of a waker. Returns a foreign waker, which the caller must wake with the kernel released.
     #[inline]
     pub(crate) fn wake_waker(&mut self, waker: Waker) -> Option<Waker> {

@@ -32,6 +32,8 @@ pub enum HostError {
     Denied(String),
     /// The run has read a file of which the copy of its programs has only the name and the length.
     NotCopied(PathBuf),
+    /// The simulator has found its own state broken in the middle of a poll.
+    Panic(String),
 }
 
 /// Halts the run, if there is one, because the host has failed the simulator. Whatever the code under test does from
@@ -52,7 +54,7 @@ pub fn fail_not_copied(path: &Path) {
     try_with(|world| void(world, why, HostError::NotCopied(path.to_owned())));
 }
 
-fn void(world: &mut World, why: String, error: HostError) {
+pub(super) fn void(world: &mut World, why: String, error: HostError) {
     if world.host.error.is_none() {
         world.host.error = Some(error);
         world.fail(Failure::new(FailureKind::Host, world.kernel.now, why));

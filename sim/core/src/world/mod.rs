@@ -15,6 +15,7 @@
 //! | `outputs` | the messages and results after which crash images are taken |
 //! | `host` | what programs have used of the host |
 //! | `failures` | the failures of the run, and the violations that are tolerated |
+//! | `invariants` | the checks of the simulator's own state |
 //! | `mutation`, `requests` | mutations: planted bugs in the simulated environment, and their effects on sockets |
 //! | `panics`, `hook`, `fatal`, `caller` | failures of the code under test, with node, task and source line |
 //!
@@ -46,6 +47,7 @@ pub mod fatal;
 pub(crate) mod hook;
 pub mod host;
 mod interception;
+mod invariants;
 mod lifecycle;
 pub mod log;
 mod mutation;
@@ -71,6 +73,7 @@ pub use failures::has_failed;
 pub use host::fail_host;
 pub use interception::FaultedMessage;
 pub(crate) use interception::{announce_sends, announce_write};
+pub use invariants::{assert_in_poll, assert_invariants};
 pub use lifecycle::{Crash, begin_phase, boot, crash, crash_into, end, set_main, spawn_on};
 pub use mutation::Mutation;
 pub use nodes::{RoleMain, RunningProgram, programs, server_processes};
@@ -262,20 +265,6 @@ impl World {
             world.kernel.recorder = Some(Box::new(recorder));
         }
         world
-    }
-
-    /// Checks the invariants of the event queue, the TCP stacks and the disks. It takes time in proportion to their
-    /// size, so a run does it once, at its end. Tests of a device do it after each of their steps.
-    ///
-    /// # Panics
-    ///
-    /// If one does not hold, which is a bug of the simulator.
-    pub fn assert_invariants(&self) {
-        self.kernel.assert_invariants();
-        for (node, disk) in self.nodes.iter().zip(&self.disks.by_node) {
-            node.net_stack.assert_invariants();
-            disk.assert_invariants();
-        }
     }
 
     /// Writes a line of trace if a recorder wants it. Otherwise `text` is not called.

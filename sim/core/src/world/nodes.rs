@@ -33,6 +33,9 @@ pub trait RunningProgram {
 
     /// What its threads are doing, unless it has ended.
     fn describe(&self, node: NodeId) -> Option<String>;
+
+    /// Panics unless the invariants hold for all processes of its node, which is the running one.
+    fn assert_invariants_of_node(&self);
 }
 
 /// The programs that run on a node.

@@ -279,7 +279,7 @@ impl<'a> Prepared<'a> {
                 programs: ProgramsReport::at_end(world),
             }
         });
-        world::with(|world| world.assert_invariants());
+        world::assert_invariants();
         world::end();
         ended
     }

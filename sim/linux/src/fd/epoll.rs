@@ -5,7 +5,7 @@
 //! that the next wait polls it too. An edge-triggered item leaves the list until the next announcement.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::{Rc, Weak};
 use std::task::Waker;
 
@@ -14,7 +14,7 @@ use loader::Memory;
 use seedbed_core::base::wait_queue::{ERR, Events, HUP, IN, OUT, WaitQueue, Watcher};
 
 use super::OpenFile;
-use super::stream::{Pollable, Stream, StreamKind, with_aliases};
+use super::stream::{Pollable, Stream, StreamKind, when, with_aliases};
 use crate::abi::errno::*;
 use crate::abi::types::EpollEvent;
 use crate::abi::{Fd, Ptr, Result, require};
@@ -97,6 +97,29 @@ impl Pollable for Rc<Epoll> {
             item.is_listed.set(false);
         }
         if ready.is_empty() { 0 } else { IN }
+    }
+
+    /// A thread blocks only when it has emptied the ready list, and each item that joins the list is announced.
+    fn announced_events(&self) -> Events {
+        when(!self.ready.borrow().is_empty(), IN)
+    }
+
+    fn assert_invariants(&self) {
+        let (items, ready) = (self.items.borrow(), self.ready.borrow());
+        let listed: BTreeSet<_> = ready.iter().map(Rc::as_ptr).collect();
+        assert!(listed.len() == ready.len(), "an item is on the ready list of epoll twice");
+        for ((Fd(fd), _), item) in items.iter() {
+            let is_listed = listed.contains(&Rc::as_ptr(item));
+            assert!(is_listed == item.is_listed.get(), "descriptor {fd} and the ready list of epoll disagree");
+            // An edge-triggered item leaves the list although its events still hold.
+            if !is_listed
+                && item.wanted.get() & EPOLLET as Events == 0
+                && let Some(file) = item.file.upgrade()
+            {
+                let events = with_aliases(file.announced_events()) & item.wanted.get();
+                assert!(events == 0, "descriptor {fd} is ready, but is not on the ready list of epoll");
+            }
+        }
     }
 
     fn wait_queue(&self) -> Option<&WaitQueue> {

@@ -48,6 +48,11 @@ impl Lock {
         Flock { kind: kind as i16, start: start as i64, len: len as i64, process: self.process, ..Flock::default() }
     }
 
+    /// Whether no lock of the running node prevents this one.
+    pub(crate) fn is_available(&self) -> bool {
+        LOCKS.with(|locks| !locks.held.borrow().iter().any(|held| held.conflicts_with(self)))
+    }
+
     fn conflicts_with(&self, other: &Lock) -> bool {
         let overlaps = self.range.start < other.range.end && other.range.start < self.range.end;
         (self.inode, self.family) == (other.inode, other.family)
@@ -68,6 +73,13 @@ struct Locks {
 
 seedbed_core::node_local! {
     static LOCKS: Rc<Locks> = Rc::default();
+}
+
+/// Checks the locks of the running node.
+pub(crate) fn assert_invariants() {
+    for lock in LOCKS.with(Rc::clone).held.borrow().iter() {
+        assert!(lock.is_available(), "two owners hold conflicting locks on inode {}", lock.inode);
+    }
 }
 
 /// A holder of locks on one file: an open file description, or a process. Dropping it releases its locks.

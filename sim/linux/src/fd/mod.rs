@@ -176,6 +176,11 @@ impl OpenFile {
         self.pollable().map_or(IN | OUT, Pollable::events)
     }
 
+    /// See [`Pollable::announced_events`].
+    pub(crate) fn announced_events(&self) -> Events {
+        self.pollable().map_or(IN | OUT, Pollable::announced_events)
+    }
+
     /// Reads up to `limit` bytes of a regular file at an offset, and appends them to `into`.
     pub(crate) async fn read_at(&self, offset: u64, limit: usize, into: &mut Vec<u8>) -> Result<()> {
         match &self.object {

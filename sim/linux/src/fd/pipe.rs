@@ -205,6 +205,13 @@ impl Pollable for PipeEnd {
         when(self.reads, reading) | when(self.writes, writing)
     }
 
+    fn assert_invariants(&self) {
+        for (side, _) in self.sides() {
+            let count = side.queues.borrow().iter().filter(|queue| Rc::ptr_eq(queue, &self.queue)).count();
+            assert!(count == 1, "a pipe lists one of its open ends {count} times");
+        }
+    }
+
     fn wait_queue(&self) -> Option<&WaitQueue> {
         Some(&self.queue)
     }

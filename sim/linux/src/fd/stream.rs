@@ -29,6 +29,15 @@ pub(crate) trait Pollable: Any {
         IN | OUT
     }
 
+    /// The events for which waiters must have been woken by now, for the invariants. Unlike [`Pollable::events`], it
+    /// reads no clock, and does not depend on the calling thread.
+    fn announced_events(&self) -> Events {
+        self.events()
+    }
+
+    /// Panics if the state of the file is inconsistent.
+    fn assert_invariants(&self) {}
+
     /// Where changes of the events are announced; `None` if they never change.
     fn wait_queue(&self) -> Option<&WaitQueue> {
         None

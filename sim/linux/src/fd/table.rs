@@ -70,6 +70,15 @@ impl Descriptors {
         closing
     }
 
+    /// Checks the table, and the files in it.
+    pub(crate) fn assert_invariants(&self) {
+        let leading = self.entries.iter().take_while(|entry| entry.is_some()).count();
+        assert!(self.first_free <= leading, "descriptor {leading} is free, but would not be used again");
+        for file in self.files().filter_map(|(_, file)| file.pollable()) {
+            file.assert_invariants();
+        }
+    }
+
     /// The open files, each with its descriptor.
     pub(crate) fn files(&self) -> impl Iterator<Item = (Fd, &OpenFile)> {
         (0..).zip(&self.entries).filter_map(|(number, entry)| Some((Fd(number), &*entry.as_ref()?.file)))

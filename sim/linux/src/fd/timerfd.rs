@@ -54,12 +54,20 @@ impl TimerFd {
         changes.watch(Rc::<StepWatcher>::downgrade(&watcher));
         self.step_watcher.replace(Some(watcher));
     }
+
+    fn has_stepped(&self) -> bool {
+        self.step_watcher.borrow().as_ref().is_some_and(|watcher| watcher.has_stepped.get())
+    }
 }
 
 impl Pollable for TimerFd {
     fn events(&self) -> Events {
-        let has_stepped = self.step_watcher.borrow().as_ref().is_some_and(|watcher| watcher.has_stepped.get());
-        when(has_stepped || self.timer.expirations.any(), IN)
+        when(self.has_stepped() || self.timer.expirations.any(), IN)
+    }
+
+    /// An expiration is announced only when the task of the timer has run.
+    fn announced_events(&self) -> Events {
+        when(self.has_stepped() || self.timer.has_fired(), IN)
     }
 
     fn wait_queue(&self) -> Option<&WaitQueue> {

@@ -127,6 +127,10 @@ fn span(since_ns: u64, now_ns: u64) -> String {
 }
 
 fn fail(process: &Process, why: &str) {
+    // The failure halts the process, so the check at the end of the run would no longer find a lost wake-up there.
+    if world::with(|world| world.kernel.current.alive) {
+        world::assert_in_poll(|| process.table().assert_invariants());
+    }
     goroutines::record(process);
     let text = format!("is deadlocked: {why}{}", describe_threads(process));
     let (program, node) = (process.name().to_string(), node::this().name().to_string());

@@ -34,7 +34,7 @@ use crate::abi::socket::Address;
 use crate::abi::{Fd, INIT, Sysno};
 use crate::fd::console::printable;
 use crate::fd::stream::CallingThread;
-use crate::process::{Process, ProcessTree, Thread};
+use crate::process::{Process, ProcessTable, ProcessTree, Thread};
 
 /// The most processes, threads and connections that a failure lists.
 const MAX_LISTED: usize = 16;
@@ -99,6 +99,10 @@ impl RunningProgram for ProcessTree {
         let processes = self.processes();
         let texts = Vec::from_iter(processes.iter().take(MAX_LISTED).map(|process| describe(process, node)));
         Some(texts.join("\n") + &failures::last_lines(processes.first()?))
+    }
+
+    fn assert_invariants_of_node(&self) {
+        ProcessTable::of_node().assert_invariants();
     }
 }
 

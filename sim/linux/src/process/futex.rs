@@ -1,14 +1,15 @@
 //! The threads of a node that wait for futexes, which are behind all locks, condition variables and channels.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::task::Waker;
 
 use libc::{FUTEX_OWNER_DIED, FUTEX_TID_MASK, FUTEX_WAITERS};
 use loader::SpaceId;
 
-use super::{Process, Thread};
-use crate::abi::{Ptr, Result};
+use super::{Process, ProcessTable, Thread};
+use crate::abi::{Ptr, Result, Sysno};
 
 /// The most entries of a robust list that are followed, as on Linux, since a damaged list may be circular.
 const ROBUST_LIST_LIMIT: usize = 2048;
@@ -52,6 +53,16 @@ seedbed_core::node_local! {
 impl Waiters {
     pub(super) fn of_node() -> Rc<Waiters> {
         WAITERS.with(Rc::clone)
+    }
+
+    pub(super) fn assert_invariants(&self, table: &ProcessTable) {
+        let mut seen = BTreeSet::new();
+        for &Waiter { process, thread: id, .. } in self.0.borrow().iter() {
+            let thread = table.get(process).and_then(|process| process.thread(id));
+            let is_in_call = thread.is_ok_and(|thread| thread.call.number.get() == Some(Sysno::futex));
+            assert!(is_in_call, "thread {id} is listed as a waiter, but is not in futex(2)");
+            assert!(seen.insert(id), "thread {id} is listed as a waiter twice");
+        }
     }
 
     pub(crate) fn add(&self, waiter: Waiter) {

@@ -13,9 +13,11 @@
 //! | `signals` | the actions, masks and delivery of signals, and the timers that send them |
 //! | `futex` | the threads of a node that wait for futexes |
 //! | `limits` | resource limits |
+//! | `invariants` | what holds for all of this between two system calls |
 
 pub(crate) mod clocks;
 pub(crate) mod futex;
+mod invariants;
 mod lifecycle;
 pub(crate) mod limits;
 pub(crate) mod mappings;
@@ -36,6 +38,7 @@ use std::rc::{Rc, Weak};
 use std::task::Poll;
 use std::time::Duration;
 
+pub(crate) use invariants::Awaited;
 pub(crate) use lifecycle::{Exe, ExecFile, Loaded};
 use memory::VirtualMemory;
 pub(crate) use relations::StateChange;

@@ -11,7 +11,7 @@ use loader::{Context, Memory, Plain};
 use seedbed_core::api::task::AbortHandle;
 use seedbed_core::world;
 
-use super::{ExitStatus, Loaded, Process, signals};
+use super::{Awaited, ExitStatus, Loaded, Process, signals};
 use crate::abi::errno::{EBADF, EINTR, ERESTARTSYS, without_restart};
 use crate::abi::{Fd, Ptr, Result, Sysno};
 use crate::fd::OpenFile;
@@ -108,6 +108,9 @@ pub(crate) struct Call {
     pub is_in_linker: Cell<bool>,
     /// Whether it waits with a timeout.
     pub has_deadline: Cell<bool>,
+    /// Whether it is in [`Thread::wait`], and what the last attempt of that wait has lacked.
+    pub(super) is_blocked: Cell<bool>,
+    pub(super) awaited: RefCell<Vec<Awaited>>,
     pub follow_up: Cell<Option<FollowUp>>,
     /// A buffer that reads and writes reuse.
     pub scratch: Cell<Vec<u8>>,
@@ -247,7 +250,7 @@ impl Thread {
     }
 
     /// Blocks until `attempt` returns a result, or returns `Ok(None)` at the deadline. Whenever `attempt` returns
-    /// `None`, it must have registered the waker.
+    /// `None`, it must have registered the waker, and it should [note](Thread::note_awaited) what it waits for.
     ///
     /// A signal ends the wait with [`ERESTARTSYS`].
     pub(crate) async fn wait<T>(
@@ -257,7 +260,9 @@ impl Thread {
     ) -> Result<Option<T>> {
         self.call.has_deadline.set(deadline.is_some());
         let mut sleep = deadline.map(Wakeup::new);
-        poll_fn(|cx| {
+        self.call.is_blocked.set(true);
+        let result = poll_fn(|cx| {
+            self.call.awaited.borrow_mut().clear();
             // A process that is stopped or killed takes no more input.
             if self.process.is_stopped() {
                 Poll::Pending
@@ -273,7 +278,15 @@ impl Thread {
                 Poll::Pending
             }
         })
-        .await
+        .await;
+        self.call.is_blocked.set(false);
+        result
+    }
+
+    /// Notes something that would end the current wait. Only the invariants read it.
+    #[inline]
+    pub(crate) fn note_awaited(&self, awaited: Awaited) {
+        self.call.awaited.borrow_mut().push(awaited);
     }
 
     /// As [`Thread::wait`], for epoll_wait(2), sigtimedwait(2) and socket calls with a timeout. These fail with `EINTR`

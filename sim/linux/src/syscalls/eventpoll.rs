@@ -14,7 +14,7 @@ use crate::abi::{Fd, Ptr, Result, require};
 use crate::fd::Object;
 use crate::fd::device::Device;
 use crate::fd::epoll::Epoll;
-use crate::process::Thread;
+use crate::process::{Awaited, Thread};
 
 pub(super) fn create(thread: &Thread, flags: i32) -> Result<Fd> {
     require(flags & !libc::O_CLOEXEC == 0, EINVAL)?;
@@ -62,6 +62,7 @@ pub(super) async fn wait(
     let mut attempt = |waker: &_| match epoll.report(thread.memory, into, most as usize) {
         Ok(0) => {
             epoll.queue.sleep(IN, waker);
+            thread.note_awaited(Awaited::File(Rc::downgrade(&instance), IN));
             None
         }
         result => Some(result),

@@ -14,7 +14,7 @@ use crate::monitor::deadlocks;
 use crate::monitor::failures::fail_linking;
 use crate::process::futex::ANY_BITS;
 use crate::process::pidfd::PidFd;
-use crate::process::{ExitStatus, Process, StateChange, Thread};
+use crate::process::{Awaited, ExitStatus, Process, StateChange, Thread};
 use crate::time::cpu_time;
 
 /// The options of wait4(2). waitid(2) has two more.
@@ -110,6 +110,13 @@ async fn wait(
     let parent = &thread.process;
     let mut attempt = |waker: &_| {
         parent.relations.child_changed.sleep(ANY, waker);
+        // As on Linux, a zombie that is moved to another group wakes nobody.
+        match which {
+            _ if options & (WEXITED | __WCLONE) != WEXITED => {}
+            Children::All => thread.note_awaited(Awaited::Exit(None)),
+            Children::Process(id) => thread.note_awaited(Awaited::Exit(Some(id))),
+            Children::Group(_) => {}
+        }
         find(parent, which, options).transpose()
     };
     let found =

@@ -9,8 +9,8 @@ use crate::abi::time::Timespec;
 use crate::abi::{Ptr, Result, names, require};
 use crate::host::declined::decline;
 use crate::monitor::deadlocks;
-use crate::process::Thread;
 use crate::process::futex::{ANY_BITS, Key, Waiter};
+use crate::process::{Awaited, Thread};
 use crate::time::{Clock, Deadline};
 
 /// The arguments of futex(2) after the operation.
@@ -101,8 +101,11 @@ async fn wait(thread: &Thread, key: Key, bits: u32, deadline: Option<Deadline>) 
     }
 
     // A wake-up removes the waiter from the queue. After a timeout or a signal it has to leave by itself.
-    let result =
-        thread.wait(deadline, &mut |_| if process.futexes.is_waiting(thread) { None } else { Some(Ok(0)) }).await;
+    let mut attempt = |_: &_| {
+        thread.note_awaited(Awaited::Futex);
+        if process.futexes.is_waiting(thread) { None } else { Some(Ok(0)) }
+    };
+    let result = thread.wait(deadline, &mut attempt).await;
     if result != Ok(Some(0)) {
         process.futexes.remove(thread);
     }

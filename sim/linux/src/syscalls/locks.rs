@@ -7,7 +7,7 @@ use crate::abi::types::Flock;
 use crate::abi::{Fd, Ptr, Result, require};
 use crate::fd::OpenFile;
 use crate::fd::locks::{Family, Lock, Mode, Owner, WHOLE};
-use crate::process::Thread;
+use crate::process::{Awaited, Thread};
 
 /// The owner of the locks that belong to an open file description.
 async fn owner_of(open: &OpenFile) -> Result<&Owner> {
@@ -22,6 +22,7 @@ async fn lock(thread: &Thread, owner: &Owner, wanted: Lock) -> Result<()> {
             return Some(Ok(()));
         }
         owner.wake_on_release(waker);
+        thread.note_awaited(Awaited::Lock(wanted.clone()));
         None
     };
     thread.wait(None, &mut attempt).await?;

@@ -3,20 +3,23 @@
 //! This file also has the loops that turn the non-blocking operations of streams and sockets into blocking calls:
 //! [`until_ready`] and [`write_all`].
 
-use libc::{MSG_DONTWAIT, O_APPEND, O_NONBLOCK};
-use seedbed_core::base::wait_queue::{Events, IN, OUT};
+use std::rc::Rc;
+
+use libc::{MSG_DONTWAIT, MSG_PEEK, O_APPEND, O_NONBLOCK};
+use seedbed_core::base::wait_queue::{ERR, Events, HUP, IN, OUT};
 
 use super::net::{receive, send};
 use crate::abi::errno::*;
 use crate::abi::iovec::{Buffers, Bytes, MAX_TRANSFER};
-use crate::abi::{Fd, Result, require};
+use crate::abi::{Fd, Result, Sysno, require};
+use crate::fd::eventfd::EventFd;
 use crate::fd::pipe::PipeEnd;
 use crate::fd::socket::Envelope;
 use crate::fd::stream::{Pollable, Stream, StreamKind};
 use crate::fd::{Object, OpenFile};
 use crate::host::declined::decline;
 use crate::paths::generated;
-use crate::process::Thread;
+use crate::process::{Awaited, Thread};
 
 /// The most bytes that are copied and offered to a stream at once. It must exceed `PIPE_BUF`, so that an atomic write
 /// to a pipe is never split.
@@ -90,7 +93,7 @@ pub(super) async fn read(thread: &Thread, fd: Fd, buffers: Buffers, at: Option<i
     }
 }
 
-async fn read_stream(thread: &Thread, file: &OpenFile, stream: &dyn Stream, into: &Buffers, flags: i32) -> Result {
+async fn read_stream(thread: &Thread, file: &Rc<OpenFile>, stream: &dyn Stream, into: &Buffers, flags: i32) -> Result {
     // An empty read returns 0 at once, except from an eventfd or the like, which rejects a buffer that is too small.
     if into.len() == 0 && !matches!(stream.kind(), StreamKind::Anonymous(_)) {
         return Ok(0);
@@ -147,7 +150,7 @@ pub(super) async fn write(thread: &Thread, fd: Fd, buffers: Buffers, at: Option<
 /// Writes to a file that is open for writing. `flags` are the status flags that apply to this write.
 pub(super) async fn write_to(
     thread: &Thread,
-    file: &OpenFile,
+    file: &Rc<OpenFile>,
     bytes: Bytes<'_>,
     at: Option<u64>,
     flags: i32,
@@ -220,7 +223,7 @@ pub(super) fn check_file_size(thread: &Thread, len: u64) -> Result<()> {
 /// has written some bytes returns their number, even if an error or a signal has ended it.
 pub(super) async fn write_all(
     thread: &Thread,
-    file: &OpenFile,
+    file: &Rc<OpenFile>,
     bytes: Bytes<'_>,
     flags: i32,
     write: &mut dyn FnMut(&[u8]) -> Result,
@@ -247,7 +250,7 @@ pub(super) async fn write_all(
 
 /// Whether a socket has an error to report. A call that has transferred something leaves it for the next one.
 pub(super) fn has_error(file: &OpenFile) -> bool {
-    file.socket().is_ok_and(|socket| socket.events() & seedbed_core::base::wait_queue::ERR != 0)
+    file.socket().is_ok_and(|socket| socket.events() & ERR != 0)
 }
 
 /// Whether a call with these `MSG_` flags may block.
@@ -262,7 +265,7 @@ pub(super) fn blocks(file: &OpenFile, flags: i32) -> bool {
 /// result is `EAGAIN`.
 pub(super) async fn until_ready<T>(
     thread: &Thread,
-    file: &OpenFile,
+    file: &Rc<OpenFile>,
     events: Events,
     flags: i32,
     attempt: &mut dyn FnMut() -> Result<T>,
@@ -276,6 +279,10 @@ pub(super) async fn until_ready<T>(
     let mut attempt = |waker: &_| match attempt() {
         Err(EAGAIN) => {
             queue.sleep(events, waker);
+            if !may_need_more(thread, file, events, flags) {
+                let ending = if events == IN { HUP } else { ERR };
+                thread.note_awaited(Awaited::File(Rc::downgrade(file), events | ending));
+            }
             None
         }
         result => Some(result),
@@ -287,6 +294,14 @@ pub(super) async fn until_ready<T>(
         None => thread.wait(None, &mut attempt).await,
     };
     result?.ok_or(EAGAIN)
+}
+
+/// Whether a call may have to wait although its file has the events. A peek may want more bytes, connect(2) room at the
+/// listener, and a write to an eventfd room for a large value. A splice ignores the shutdown of a datagram socket.
+fn may_need_more(thread: &Thread, file: &OpenFile, events: Events, flags: i32) -> bool {
+    flags & MSG_PEEK != 0
+        || matches!(thread.call.number.get(), Some(Sysno::connect | Sysno::splice | Sysno::sendfile))
+        || (events == OUT && file.downcast::<EventFd>().is_some())
 }
 
 pub(super) async fn lseek(thread: &Thread, fd: Fd, offset: i64, whence: i32) -> Result<u64> {

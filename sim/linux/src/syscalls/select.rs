@@ -3,6 +3,7 @@
 //!
 //! The types of the timeout and of the signal mask also serve epoll_pwait(2).
 
+use std::rc::Rc;
 use std::task::Waker;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::abi::time::{Timespec, Timeval};
 use crate::abi::types::PollFd;
 use crate::abi::{Fd, Ptr, Result, require};
 use crate::fd::stream::{ALIAS_SHIFT, Pollable, with_aliases};
-use crate::process::Thread;
+use crate::process::{Awaited, Thread};
 
 /// The timeout of a call. A negative number and a null pointer stand for none.
 #[derive(Clone, Copy)]
@@ -110,6 +111,7 @@ fn poll_once(thread: &Thread, polled: &mut [PollFd], waker: Option<&Waker>) -> u
                     // Files announce `POLLIN` and `POLLOUT`, but not their aliases `POLLRDNORM` and `POLLWRNORM`.
                     let unaliased = (wanted >> ALIAS_SHIFT) & (IN | OUT);
                     queue.sleep(wanted | unaliased, waker);
+                    thread.note_awaited(Awaited::File(Rc::downgrade(&file), wanted));
                 }
                 (with_aliases(file.events()) & wanted) as u16
             }

@@ -12,7 +12,7 @@ use crate::abi::time::Timespec;
 use crate::abi::{Fd, Ptr, Result, require};
 use crate::fd::Object;
 use crate::process::signals::signalfd::SignalFd;
-use crate::process::{Process, Thread};
+use crate::process::{Awaited, Process, Thread};
 
 fn check_size(size: usize) -> Result<()> {
     require(size == size_of::<SignalSet>(), EINVAL)
@@ -92,6 +92,7 @@ pub(super) async fn sigtimedwait(
     let span = thread.read_optional(timeout)?.map(Timespec::duration).transpose()?;
     let mut attempt = |waker: &_| {
         thread.process.signals.arrivals.sleep(IN, waker);
+        thread.note_awaited(Awaited::Signal(set));
         thread.take_signal(set).map(Ok)
     };
     let info = match span {

@@ -4,6 +4,8 @@
 //! Linux shares pages between the two sides where it can. Here each transfer is a read followed by a write, so the
 //! faults of both affect it.
 
+use std::rc::Rc;
+
 use libc::{MSG_DONTWAIT, O_APPEND, O_NONBLOCK, SPLICE_F_NONBLOCK};
 use seedbed_core::base::wait_queue::{ERR, IN, OUT};
 
@@ -212,7 +214,7 @@ pub(super) async fn vmsplice(thread: &Thread, fd: Fd, buffers: Buffers, flags: u
 
 /// Waits until a pipe has room, and returns the number of bytes that fit. Like a write, it raises `SIGPIPE` if the pipe
 /// has no reader.
-async fn wait_for_room(thread: &Thread, file: &OpenFile, flags: i32) -> Result {
+async fn wait_for_room(thread: &Thread, file: &Rc<OpenFile>, flags: i32) -> Result {
     let pipe: &PipeEnd = file.downcast().expect("the caller has checked that");
     let mut attempt = || {
         let events = pipe.events();

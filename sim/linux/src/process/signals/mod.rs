@@ -285,6 +285,11 @@ impl Thread {
         self.signals.pending.set() | self.process.signals.pending.set()
     }
 
+    /// The signals that are pending for the thread alone.
+    pub(super) fn own_pending_signals(&self) -> SignalSet {
+        self.signals.pending.set()
+    }
+
     /// The unblocked signals that are pending for this thread, or for its process if this thread was chosen for them.
     #[inline]
     fn deliverable(&self) -> SignalSet {

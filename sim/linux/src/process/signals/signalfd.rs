@@ -36,6 +36,11 @@ impl Pollable for SignalFd {
         when(Thread::running().is_some_and(|thread| thread.pending_signals() & self.signals.get() != 0), IN)
     }
 
+    /// No event holds for all threads.
+    fn announced_events(&self) -> Events {
+        0
+    }
+
     fn wait_queue(&self) -> Option<&WaitQueue> {
         Some(&self.arrivals)
     }

@@ -36,7 +36,7 @@ const MAX_RIGHTS: usize = 253;
 /// Sends a datagram, or bytes of a stream.
 pub(in crate::syscalls) async fn send(
     thread: &Thread,
-    file: &OpenFile,
+    file: &Rc<OpenFile>,
     socket: &dyn Socket,
     bytes: Bytes<'_>,
     mut envelope: Envelope,
@@ -62,7 +62,7 @@ pub(in crate::syscalls) async fn send(
 /// Receives a datagram, or bytes of a stream.
 pub(in crate::syscalls) async fn receive(
     thread: &Thread,
-    file: &OpenFile,
+    file: &Rc<OpenFile>,
     socket: &dyn Socket,
     into: &Buffers,
     flags: i32,
@@ -82,7 +82,7 @@ pub(in crate::syscalls) async fn receive(
 /// Receives one datagram. `bytes` is a scratch buffer.
 async fn receive_datagram(
     thread: &Thread,
-    file: &OpenFile,
+    file: &Rc<OpenFile>,
     socket: &dyn Socket,
     into: &Buffers,
     flags: i32,
@@ -103,7 +103,7 @@ async fn receive_datagram(
 /// buffer.
 async fn receive_stream(
     thread: &Thread,
-    file: &OpenFile,
+    file: &Rc<OpenFile>,
     socket: &dyn Socket,
     into: &Buffers,
     flags: i32,

@@ -181,6 +181,18 @@ impl Endpoint {
             | when(self.is_read_shut.get() && self.is_write_shut.get(), HUP)
     }
 
+    /// Checks that the socket, which is open, agrees with the other end of its connection.
+    pub(super) fn assert_invariants(&self) {
+        let Some(peer) = self.peer().filter(|_| self.has_connections()) else { return };
+        if peer.is_closed.get() {
+            assert!(self.is_read_shut.get() && self.is_write_shut.get(), "a Unix socket has missed its peer's close");
+        } else {
+            assert!(peer.is_connected_to(self), "the peer of a Unix socket is not connected to it");
+        }
+        let unread: usize = peer.queue.borrow().iter().map(Message::charge).sum();
+        assert!(self.charged.get() == unread, "the send buffer of a Unix socket differs from its unread messages");
+    }
+
     /// Shuts down one or both directions, and wakes all waiters.
     pub(super) fn shut_down(&self, how: Shutdown) {
         if how != Shutdown::Write {

@@ -24,7 +24,7 @@ use super::{Envelope, OptionName, Received, Socket, SocketKind, Target};
 use crate::abi::errno::*;
 use crate::abi::socket::{Address, Control, Credentials, UnixName, bytes_at};
 use crate::abi::{Result, require};
-use crate::fd::stream::{Pollable, announce};
+use crate::fd::stream::{Pollable, announce, when};
 
 /// The most bytes of a stream in one message: Linux's `UNIX_SKB_FRAGS_SZ` and the head of a buffer.
 const MAX_STREAM_MESSAGE: usize = 36_544;
@@ -281,6 +281,15 @@ impl UnixSocket {
 impl Pollable for UnixSocket {
     fn events(&self) -> Events {
         self.endpoint.events()
+    }
+
+    /// The room for a datagram also depends on its receiver, which does not announce every change.
+    fn announced_events(&self) -> Events {
+        if self.endpoint.has_connections() { self.events() } else { when(!self.endpoint.queue.borrow().is_empty(), IN) }
+    }
+
+    fn assert_invariants(&self) {
+        self.endpoint.assert_invariants();
     }
 
     fn wait_queue(&self) -> Option<&WaitQueue> {
