@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::history::completed;
 use crate::models::{CounterOp, CounterRet, SetOp, SetRet};
-use crate::violation::Stamp;
+use crate::violation::seconds;
 use crate::{Details, Invocation, Missed, Operation, Outcome, Violation};
 
 /// Checks the additions and reads of a set.
@@ -32,13 +32,22 @@ use crate::{Details, Invocation, Missed, Operation, Outcome, Violation};
 /// Returns a violation if a read contains an element that was never added, or if a final read lacks an element that was
 /// added or read before the final read began.
 pub fn set(all: &[Operation<SetOp, SetRet>], finals: &[u64]) -> Result<(), Violation> {
+    check_set(all, finals, &seconds)
+}
+
+/// As [`set`], with a function that shows times.
+pub(crate) fn check_set(
+    all: &[Operation<SetOp, SetRet>],
+    finals: &[u64],
+    time: &dyn Fn(u64) -> String,
+) -> Result<(), Violation> {
     let mut added = set_additions(all);
     for (_, at, found) in set_reads(all) {
         for element in found {
             match added.get_mut(element) {
                 Some((invoked, known)) if *invoked < at => *known = at.min(*known),
                 _ => {
-                    let text = format!("set: the read at {} contains {element}, which was never added", Stamp(at));
+                    let text = format!("set: the read at {} contains {element}, which was never added", time(at));
                     return Err(Violation::about("made-up", text).at(at));
                 }
             }
@@ -57,7 +66,7 @@ pub fn set(all: &[Operation<SetOp, SetRet>], finals: &[u64]) -> Result<(), Viola
             };
             let writes = all.iter().filter(is_lost).map(Invocation::of).collect();
             let details = Some(Box::new(Details::Lost(Missed { writes, by: Invocation::of(read) })));
-            let (read, known, count) = (Stamp(at), Stamp(*known), lost.len());
+            let (read, known, count) = (time(at), time(*known), lost.len());
             let text = format!(
                 "set: the final read at {read} lacks {first}, which was in the set at {known}; {count} lost in all"
             );
@@ -70,6 +79,16 @@ pub fn set(all: &[Operation<SetOp, SetRet>], finals: &[u64]) -> Result<(), Viola
 /// Checks that each final read equals the sum of all earlier additions, plus some subset of the additions that are
 /// concurrent or have an unknown outcome. Returns `None` if the check would take more than `budget` steps.
 pub fn counter(all: &[Operation<CounterOp, CounterRet>], finals: &[u64], budget: u64) -> Option<Result<(), Violation>> {
+    check_counter(all, finals, budget, &seconds)
+}
+
+/// As [`counter`], with a function that shows times.
+pub(crate) fn check_counter(
+    all: &[Operation<CounterOp, CounterRet>],
+    finals: &[u64],
+    budget: u64,
+    time: &dyn Fn(u64) -> String,
+) -> Option<Result<(), Violation>> {
     let mut steps = 0;
     for (read, at, found) in counter_reads(all).filter(|(_, at, _)| finals.contains(at)) {
         let (mut certain, mut possible) = (0, BTreeSet::from([0]));
@@ -88,7 +107,7 @@ pub fn counter(all: &[Operation<CounterOp, CounterRet>], finals: &[u64], budget:
             let text = format!(
                 "counter: the final read at {} returned {found}. The earlier additions total {certain}, and no \
                  unknown or concurrent ones explain the difference",
-                Stamp(at)
+                time(at)
             );
             return Some(Err(Violation::about("count", text).at(at)));
         }

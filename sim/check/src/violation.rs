@@ -1,6 +1,5 @@
 //! Violations, as text and as data.
 
-use std::fmt::{self, Display};
 use std::panic::Location;
 
 use serde::{Deserialize, Serialize};
@@ -185,11 +184,14 @@ impl Details {
     }
 }
 
-/// A time in nanoseconds, shown as seconds with nine digits: `6.725263284s`.
-pub(crate) struct Stamp(pub u64);
+/// How an explanation shows processes and times. A history from a file shows its times as places in that file.
+#[derive(Clone, Copy)]
+pub(crate) struct Printer<'a> {
+    pub process: &'a dyn Fn(u32) -> String,
+    pub time: &'a dyn Fn(u64) -> String,
+}
 
-impl Display for Stamp {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{:09}s", self.0 / 1_000_000_000, self.0 % 1_000_000_000)
-    }
+/// Shows a time in nanoseconds as seconds with nine digits: `6.725263284s`.
+pub(crate) fn seconds(nanos: u64) -> String {
+    format!("{}.{:09}s", nanos / 1_000_000_000, nanos % 1_000_000_000)
 }

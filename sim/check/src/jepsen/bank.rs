@@ -6,7 +6,6 @@ use super::Value;
 use super::history::{BadEvent, operations};
 use super::objects::{Finding, Object};
 use crate::history::completed;
-use crate::violation::Stamp;
 
 /// The balances in a map of accounts or in a vector; `None` for a balance that is `nil`.
 fn balances(accounts: &Value) -> Result<Vec<Option<i64>>, String> {
@@ -47,7 +46,7 @@ impl Object<'_, '_> {
         let initial = self.options.initial.as_ref().and_then(|initial| total(initial).ok());
         let (expected, source) = match initial {
             Some(total) => (total, "the initial total".to_owned()),
-            None => (sum(first_found), format!("the total of the read at {}", Stamp(*first))),
+            None => (sum(first_found), format!("the total of the read at {}", self.moment(*first))),
         };
 
         for (at, (accounts, found)) in &reads {
@@ -66,7 +65,7 @@ impl Object<'_, '_> {
             };
             return Ok(Finding::fail(
                 *at,
-                format!("bank: the read at {} has {anomaly}: {}", Stamp(*at), accounts.short()),
+                format!("bank: the read at {} has {anomaly}: {}", self.moment(*at), accounts.short()),
             ));
         }
         Ok(match (initial, reads.len()) {

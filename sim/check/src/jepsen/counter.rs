@@ -6,12 +6,9 @@ use super::objects::{Finding, Object};
 use super::set::NO_FINAL_READ;
 use crate::eventual::{self, counter_additions as additions, counter_reads as reads};
 use crate::models::{Counter, CounterOp, CounterRet};
-use crate::violation::Stamp;
 use crate::{Operation, sort};
 
 type Operations = Vec<Operation<CounterOp, CounterRet>>;
-
-const UNREAD: &str = "the counter was never read, so nothing was checked";
 
 impl<'h> Object<'_, 'h> {
     pub(super) fn counter(&self) -> Result<Operations, BadEvent> {
@@ -34,7 +31,7 @@ impl<'h> Object<'_, 'h> {
 
     /// With many unknown additions a search cannot try all subsets, but most violations are outside the bounds.
     pub(super) fn linearizable_counter(&self, all: &Operations) -> Finding {
-        match self.search_after::<Counter>(all, outside_bounds(all)) {
+        match self.search_after::<Counter>(all, self.outside_bounds(all)) {
             Finding::Unknown(why) => Finding::Unknown(why + ", or check only the level `bounds`"),
             finding => finding,
         }
@@ -43,8 +40,10 @@ impl<'h> Object<'_, 'h> {
     /// Each read is between the least and the greatest count that was possible while it ran.
     pub(super) fn bounded_counter(&self) -> Result<Finding, BadEvent> {
         let all = self.counter()?;
-        let is_unread = reads(&all).next().is_none();
-        Ok(if is_unread { Finding::Vacuous(UNREAD.to_owned()) } else { outside_bounds(&all).unwrap_or(Finding::Pass) })
+        if reads(&all).next().is_none() {
+            return Ok(Finding::Vacuous("the counter was never read, so nothing was checked".to_owned()));
+        }
+        Ok(self.outside_bounds(&all).unwrap_or(Finding::Pass))
     }
 
     /// Each final read is the sum of the additions before it, and of some that are concurrent or unknown.
@@ -54,30 +53,45 @@ impl<'h> Object<'_, 'h> {
             return Ok(Finding::Unknown(NO_FINAL_READ.to_owned()));
         }
         let budget = self.options.budget;
-        Ok(match eventual::counter(&all, &finals, budget) {
-            Some(found) => found.map_or_else(Finding::Fail, |()| Finding::Pass),
+        Ok(match eventual::check_counter(&all, &finals, budget, &|at| self.moment(at)) {
+            Some(Ok(())) => Finding::Pass,
+            Some(Err(violation)) => Finding::Fail(violation),
             None => Finding::Unknown(format!("{budget} steps were not enough to decide: raise the budget")),
         })
     }
+
+    /// The first read that is below or above all counts that were possible while it ran, as in Jepsen's `counter`.
+    fn outside_bounds(&self, all: &Operations) -> Option<Finding> {
+        let invoked_before = running_sums(additions(all).map(|(invoked, _, by)| (invoked, by)).collect());
+        let completed_before = running_sums(additions(all).map(|(_, completed, by)| (completed, by)).collect());
+        for (invoked, at, found) in reads(all) {
+            let (certain, possible) = (completed_before(invoked), invoked_before(at));
+            let (least, most) = (certain.positive + possible.negative, certain.negative + possible.positive);
+            if found < least || found > most {
+                let read = self.moment(at);
+                let text = format!(
+                    "counter: the read at {read} returned {found}, but the count was between {least} and {most}"
+                );
+                return Some(Finding::fail(at, text));
+            }
+        }
+        None
+    }
 }
 
-/// The first read that is below or above all counts that were possible while it ran, as in Jepsen's `counter`.
-fn outside_bounds(all: &Operations) -> Option<Finding> {
-    // The sums of the negative and of the positive additions, up to each time.
-    let sums = |time: fn((u64, u64, i128)) -> u64| {
-        let mut sums: Vec<_> = additions(all).map(|one| (time(one), one.2.min(0), one.2.max(0))).collect();
-        sort::ascending(&mut sums);
-        for next in 1..sums.len() {
-            sums[next] = (sums[next].0, sums[next].1 + sums[next - 1].1, sums[next].2 + sums[next - 1].2);
-        }
-        move |until: u64| sums[..sums.partition_point(|sum| sum.0 < until)].last().map_or((0, 0), |sum| (sum.1, sum.2))
-    };
-    let (invoked, done) = (sums(|one| one.0), sums(|one| one.1));
-    reads(all).find_map(|(from, at, found)| {
-        let (least, most) = (done(from).1 + invoked(at).0, done(from).0 + invoked(at).1);
-        let text = || {
-            format!("counter: the read at {} returned {found}, but the count was between {least} and {most}", Stamp(at))
-        };
-        (found < least || found > most).then(|| Finding::fail(at, text()))
-    })
+/// The sums of the negative and of the positive amounts of some additions.
+#[derive(Clone, Copy, Default)]
+struct Sums {
+    negative: i128,
+    positive: i128,
+}
+
+/// Takes the times and amounts of additions. Returns a function that sums those before a time.
+fn running_sums(mut additions: Vec<(u64, i128)>) -> impl Fn(u64) -> Sums {
+    sort::ascending(&mut additions);
+    let mut sums = vec![Sums::default()];
+    for (nth, &(_, by)) in additions.iter().enumerate() {
+        sums.push(Sums { negative: sums[nth].negative + by.min(0), positive: sums[nth].positive + by.max(0) });
+    }
+    move |until| sums[additions.partition_point(|(time, _)| *time < until)]
 }

@@ -10,7 +10,7 @@ use super::syntax::{self, Place};
 use super::{Value, write};
 use crate::hash::FixedMap;
 use crate::lines::{self, Ended, Line};
-use crate::violation::Stamp;
+use crate::violation::seconds;
 use crate::{Operation, Outcome, ParseError};
 
 /// The position of the file's first byte. The operations that make the initial state come before it.
@@ -373,8 +373,10 @@ impl History {
     pub fn place(&self, position: u64) -> String {
         let Some(index) = self.index(position) else { return "the start".to_owned() };
         let Mark { line, column, time, .. } = self.marks[index];
-        if let Some(time) = time.filter(|_| self.is_recorded) {
-            return Stamp(time).to_string();
+        if self.is_recorded
+            && let Some(time) = time
+        {
+            return seconds(time);
         }
         let before = index.checked_sub(1).map(|before| self.marks[before]);
         let is_shared = before.is_some_and(|before| before.line == line && before.column != column);
@@ -383,8 +385,10 @@ impl History {
 
     /// The place with the event's `:time`, if it has one: `line 7 at 0.000000120s`.
     pub(super) fn moment(&self, position: u64) -> String {
-        let time = self.mark(position).and_then(|mark| mark.time).filter(|_| !self.is_recorded);
-        self.place(position) + &time.map_or(String::new(), |time| format!(" at {}", Stamp(time)))
+        match self.mark(position).and_then(|mark| mark.time) {
+            Some(time) if !self.is_recorded => format!("{} at {}", self.place(position), seconds(time)),
+            _ => self.place(position),
+        }
     }
 
     /// The recorded event with this number, from 1: `the event at 0.000000120s`.

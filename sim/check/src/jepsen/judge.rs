@@ -10,7 +10,8 @@ use super::objects::{Finding, Object};
 use super::transactions::{Wanted, Workload, transactions};
 use super::{Counts, Error, History, Model, Options, Value, bank, independent, unused};
 use crate::lines::NO_MODEL;
-use crate::transactions::{Isolation, Level, Order, check_named};
+use crate::transactions::{Isolation, Level, Order, check_with};
+use crate::violation::Printer;
 use crate::{Details, Violation};
 
 /// Whether a history has the requested property. This corresponds to `:valid?` in Jepsen's checkers.
@@ -313,7 +314,8 @@ impl<'h> Judge<'h> {
             return Ok(());
         }
 
-        let report = check_named(&all, &|process| history.process(process), options.budget);
+        let printer = Printer { process: &|process| history.process(process), time: &|at| history.moment(at) };
+        let report = check_with(&all, printer, options.budget);
         for anomaly in &report.anomalies {
             let (mark, explanation) = (history.mark(anomaly.at), legend.restored(&anomaly.explanation));
             let (line, at_ns) = (mark.map(|mark| mark.line), mark.and_then(|mark| mark.time));

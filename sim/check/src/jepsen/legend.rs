@@ -1,7 +1,8 @@
 //! From the values of a file to the integers of the checkers, and back in their explanations.
 //!
-//! The checkers know integers and times. A small integer from 0 stands for itself, and any other value gets a code of
-//! ten digits. So one pass over an explanation finds all codes and all times, whichever checker wrote it.
+//! The checkers know only integers. A small integer from 0 stands for itself, and any other value gets a code of ten
+//! digits. A model shows its values through `Debug` and [`describe`](crate::linearizable::Model::describe), which take
+//! no printer, so the codes are replaced in the finished explanation.
 
 use std::cell::RefCell;
 
@@ -25,38 +26,40 @@ impl<'h> Legend<'h> {
 
     /// The integer that stands for a value. Equal values, and only they, have equal integers.
     pub(super) fn code<T: From<u32>>(&self, value: &'h Value) -> T {
-        T::from(match value {
-            Value::Int(small) if (0..i64::from(FIRST)).contains(small) => *small as u32,
-            _ => *self.codes.borrow_mut().entry(value).or_insert_with(|| {
-                let mut values = self.values.borrow_mut();
-                values.push(value);
-                FIRST + values.len() as u32 - 1
-            }),
-        })
+        if let Value::Int(small) = *value
+            && (0..i64::from(FIRST)).contains(&small)
+        {
+            return T::from(small as u32);
+        }
+        let mut values = self.values.borrow_mut();
+        let next = FIRST + values.len() as u32;
+        let code = *self.codes.borrow_mut().entry(value).or_insert(next);
+        if code == next {
+            values.push(value);
+        }
+        T::from(code)
     }
 
-    /// The text with the value for each code, and the place in the file for each time.
+    /// The value for which a word of an explanation stands, if that word is a code.
+    fn value_of(&self, word: &str) -> Option<&'h Value> {
+        let index = word.parse::<u32>().ok()?.checked_sub(FIRST)?;
+        self.values.borrow().get(index as usize).copied()
+    }
+
+    /// The text with the value for each code.
     pub(super) fn restored(&self, text: &str) -> String {
-        let digits = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count();
         let (mut restored, mut rest) = (String::new(), text);
         while let Some(start) = rest.find(|c: char| c.is_ascii_digit()) {
             restored += &rest[..start];
-            let (whole, after) = rest[start..].split_at(digits(&rest[start..]));
-            let nanos = after.strip_prefix('.').filter(|nanos| digits(nanos) == 9 && nanos[9..].starts_with('s'));
-            if let Some(position) = nanos.and_then(|nanos| format!("{whole}{}", &nanos[..9]).parse().ok()) {
-                restored += &self.history.moment(position);
-                rest = &after[".123456789s".len()..];
-            } else {
-                let index = whole.parse::<u32>().ok().and_then(|code| code.checked_sub(FIRST));
-                let value = index.and_then(|index| self.values.borrow().get(index as usize).copied());
-                restored += &value.map_or_else(|| whole.to_owned(), Value::short);
-                rest = after;
-            }
+            let len = rest[start..].bytes().take_while(u8::is_ascii_digit).count();
+            let (number, after) = rest[start..].split_at(len);
+            restored += &self.value_of(number).map_or_else(|| number.to_owned(), Value::short);
+            rest = after;
         }
         restored + rest
     }
 
-    /// Restores all texts of a violation. Its times stay positions.
+    /// Restores all texts of a violation.
     pub(super) fn restore(&self, violation: &mut Violation) {
         let mut texts = vec![&mut violation.explanation];
         match violation.details.as_deref_mut() {

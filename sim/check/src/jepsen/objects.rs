@@ -5,6 +5,7 @@ use super::legend::Legend;
 use super::{Model, Options, Value};
 use crate::linearizable::{self, Linearizability};
 use crate::models::*;
+use crate::violation::Printer;
 use crate::{Details, Operation, Violation, ordered};
 
 /// The steps of a search that only explains a known violation.
@@ -13,7 +14,7 @@ const EXPLANATION: u64 = 200_000;
 /// The verdict on one object.
 pub(super) enum Finding {
     Pass,
-    /// The violation has codes and positions, for [`Legend::restore`].
+    /// The violation has codes, for [`Legend::restore`].
     Fail(Violation),
     Unknown(String),
     /// The history has nothing that the model could contradict.
@@ -55,7 +56,8 @@ impl<'h> Object<'_, 'h> {
     }
 
     pub(super) fn search<M: linearizable::Model>(&self, operations: &Operations<M>, budget: u64) -> Finding {
-        match linearizable::check_named::<M>(operations, &|process| self.legend.history.process(process), budget) {
+        let printer = Printer { process: &|process| self.legend.history.process(process), time: &|at| self.moment(at) };
+        match linearizable::check_with::<M>(operations, printer, budget) {
             Linearizability::Linearizable { .. } => Finding::Pass,
             Linearizability::Violation(found) => {
                 let details = Some(Box::new(Details::Linearization(found.data)));
@@ -78,6 +80,11 @@ impl<'h> Object<'_, 'h> {
             (Finding::Unknown(_) | Finding::Vacuous(_) | Finding::Pass, Some(found)) => found,
             (finding, _) => finding,
         }
+    }
+
+    /// Shows a position in an explanation.
+    pub(super) fn moment(&self, position: u64) -> String {
+        self.legend.history.moment(position)
     }
 
     pub(super) fn code(&self, value: &'h Value) -> i64 {

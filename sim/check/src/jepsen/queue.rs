@@ -7,7 +7,6 @@ use super::history::{BadEvent, Call, operations};
 use super::objects::{Finding, Object};
 use crate::history::completed;
 use crate::models::{Queue, QueueOp, QueueRet};
-use crate::violation::Stamp;
 use crate::{Details, Invocation, Missed, Operation, Outcome, Violation};
 
 type Operations = Vec<Operation<QueueOp, QueueRet>>;
@@ -29,7 +28,7 @@ impl<'h> Object<'_, 'h> {
         match (self.search::<Queue>(all, self.options.budget), unchecked) {
             (Finding::Pass, Some(drain)) => Finding::Unknown(format!(
                 "no violation found, but the drain at {} overlaps other operations, so its order was not checked",
-                Stamp(drain.pair.invoked)
+                self.moment(drain.pair.invoked)
             )),
             (finding, _) => finding,
         }
@@ -80,7 +79,7 @@ impl<'h> Object<'_, 'h> {
             {
                 return Ok(Finding::fail(
                     at,
-                    format!("queue: {value} is dequeued at {}, but was not enqueued", Stamp(at)),
+                    format!("queue: {value} is dequeued at {}, but was not enqueued", self.moment(at)),
                 ));
             }
         }
@@ -104,7 +103,7 @@ impl<'h> Object<'_, 'h> {
                 let by = Invocation { process: drain.pair.process, invoked_ns: drain.pair.invoked };
                 let writes = missing.iter().map(|(.., enqueue)| *enqueue).collect();
                 let details = Some(Box::new(Details::Lost(Missed { writes, by })));
-                let (since, drain) = (Stamp(*since), Stamp(at));
+                let (since, drain) = (self.moment(*since), self.moment(at));
                 let text = format!(
                     "queue: {value}, enqueued at {since}, is missing after the drain at {drain}; {count} missing in \
                      all, with {unknown} unknown dequeues"

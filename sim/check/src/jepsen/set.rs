@@ -8,7 +8,6 @@ use super::objects::{Finding, Object};
 use crate::eventual::{self, set_additions as additions, set_reads as reads};
 use crate::history::completed;
 use crate::models::{Set, SetOp, SetRet};
-use crate::violation::Stamp;
 use crate::{Operation, Outcome, sort};
 
 type Operations = Vec<Operation<SetOp, SetRet>>;
@@ -49,7 +48,7 @@ impl<'h> Object<'_, 'h> {
         })?;
         let mut seen = BTreeSet::new();
         let twice = call.output.elements().ok()?.iter().map(|one| self.code(one)).find(|one| !seen.insert(*one))?;
-        Some(Finding::fail(at, format!("set: the read at {} contains {twice} twice", Stamp(at))))
+        Some(Finding::fail(at, format!("set: the read at {} contains {twice} twice", self.moment(at))))
     }
 
     /// A set that only grows is decided without a search. The search then explains a violation by few elements.
@@ -82,7 +81,7 @@ impl<'h> Object<'_, 'h> {
             return Ok(finding);
         }
         let finals = self.final_reads();
-        Ok(match eventual::set(&all, &finals) {
+        Ok(match eventual::check_set(&all, &finals, &|at| self.moment(at)) {
             Err(violation) => Finding::Fail(violation),
             Ok(()) if finals.is_empty() => Finding::Unknown(NO_FINAL_READ.to_owned()),
             Ok(()) => Finding::Pass,

@@ -9,7 +9,7 @@ use super::partition::{self, Entry, Part};
 use super::typed::{DynHistory, KeyId};
 use super::{Operation, Outcome, missed};
 use crate::sort;
-use crate::violation::{Explanation, Invocation, Missed, Stamp, Step};
+use crate::violation::{Explanation, Invocation, Missed, Printer, Step};
 
 /// An explanation keeps this many operations from the end of the longest prefix, and from the start of the unplaced
 /// operations.
@@ -170,11 +170,11 @@ pub(super) fn examine(history: &dyn DynHistory, part: &Part, prefix: &IllegalPre
 }
 
 impl Illegal {
-    /// Builds the violation. `client` names the processes.
-    pub(super) fn explain(self, history: &dyn DynHistory, client: &dyn Fn(u32) -> String, steps: u64) -> Violation {
-        let data = self.data(history, client);
+    /// Builds the violation.
+    pub(super) fn explain(self, history: &dyn DynHistory, printer: Printer<'_>, steps: u64) -> Violation {
+        let data = self.data(history, printer.process);
         Violation {
-            explanation: narrate(&data),
+            explanation: narrate(&data, printer.time),
             data,
             part: self.part,
             at: self.at,
@@ -246,20 +246,20 @@ impl Illegal {
 }
 
 /// The data in a few lines.
-fn narrate(data: &Explanation) -> String {
+fn narrate(data: &Explanation, time: &dyn Fn(u64) -> String) -> String {
     let line = |step: &Step| {
         let Step { client, input, .. } = step;
         let output = step.output.as_ref().map_or(String::new(), |output| format!(" -> {output}"));
-        let from = Stamp(step.invoked_ns);
+        let from = time(step.invoked_ns);
         match step.ended_ns {
-            Some(at) => format!("{client} {input}{output}  [{from} .. {}]", Stamp(at)),
+            Some(at) => format!("{client} {input}{output}  [{from} .. {}]", time(at)),
             None => format!("{client} {input}  [{from} .. pending, assumed to have taken effect]"),
         }
     };
     let Explanation { model, part, placed, unplaced, .. } = data;
     let from = if data.at_is_exact { "from" } else { "at the latest from" };
     let mut lines = vec![
-        format!("{model}: the operations on {part} are not linearizable {from} {}", Stamp(data.at_ns)),
+        format!("{model}: the operations on {part} are not linearizable {from} {}", time(data.at_ns)),
         format!("longest linearizable prefix: {placed} of the {} operations completed by then", placed + unplaced),
     ];
     let order: Vec<&Step> = data.operations.iter().filter(|step| step.place.is_some()).collect();

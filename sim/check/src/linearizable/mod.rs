@@ -51,6 +51,7 @@ pub use hints::{Hints, Lookahead};
 use std::fmt::{self, Debug, Display};
 use std::hash::Hash;
 
+use crate::violation::{Printer, seconds};
 use partition::Part;
 use search::Conclusion;
 use typed::{DynHistory, Pruning, Typed};
@@ -230,10 +231,18 @@ pub fn check_named<M: Model>(
     client: &dyn Fn(u32) -> String,
     budget: u64,
 ) -> Linearizability {
-    check_dyn(&mut Typed::<M>::new(history), client, budget)
+    check_with::<M>(history, Printer { process: client, time: &seconds }, budget)
 }
 
-fn check_dyn(history: &mut dyn DynHistory, client: &dyn Fn(u32) -> String, budget: u64) -> Linearizability {
+pub(crate) fn check_with<M: Model>(
+    history: &[Operation<M::Op, M::Ret>],
+    printer: Printer<'_>,
+    budget: u64,
+) -> Linearizability {
+    check_dyn(&mut Typed::<M>::new(history), printer, budget)
+}
+
+fn check_dyn(history: &mut dyn DynHistory, printer: Printer<'_>, budget: u64) -> Linearizability {
     if let Some(why) = why_unchecked(history) {
         return Linearizability::Unchecked { why };
     }
@@ -252,7 +261,7 @@ fn check_dyn(history: &mut dyn DynHistory, client: &dyn Fn(u32) -> String, budge
     }
     let Found { steps, exhausted, earliest } = found;
     match (earliest, exhausted) {
-        (Some(earliest), _) => Linearizability::Violation(Box::new(earliest.explain(history, client, steps))),
+        (Some(earliest), _) => Linearizability::Violation(Box::new(earliest.explain(history, printer, steps))),
         (None, Some(part)) => Linearizability::Exhausted { part, steps },
         (None, None) => Linearizability::Linearizable { steps },
     }

@@ -6,7 +6,7 @@ use super::graph::{Kind, Node};
 use super::index::Index;
 use super::level::{Isolation, Level, Order};
 use super::{Access, Key, Status, Value, missed};
-use crate::violation::{Cycle, Involved, Stamp};
+use crate::violation::{Cycle, Involved, Printer};
 
 /// The anomalies, from the most severe to the least.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -172,13 +172,13 @@ impl Found {
         )
     }
 
-    pub(super) fn explain(self, index: &Index, name: &dyn Fn(u32) -> String) -> Anomaly {
+    pub(super) fn explain(self, index: &Index, printer: Printer<'_>) -> Anomaly {
         let committed = |step: &Step| match index.history[step.node as usize].status {
             Status::Committed { at } => Some(at),
             Status::Aborted | Status::Unknown => None,
         };
         let at = self.steps.iter().filter_map(committed).max().unwrap_or_default();
-        let words = Explainer { index, found: &self, name };
+        let words = Explainer { index, found: &self, printer };
         let (explanation, cycle) = (words.all() + &words.inference(), words.cycle());
         let transactions = self.steps.iter().map(|step| step.node as usize).collect();
         Anomaly { at, transactions, explanation, cycle, found: self.id() }
@@ -239,7 +239,7 @@ const CHARS: usize = 200;
 struct Explainer<'a> {
     index: &'a Index<'a>,
     found: &'a Found,
-    name: &'a dyn Fn(u32) -> String,
+    printer: Printer<'a>,
 }
 
 impl Explainer<'_> {
@@ -282,7 +282,7 @@ impl Explainer<'_> {
             let why = || self.why(*step, steps[next].node, &format!("T{}", n + 1), &format!("T{}", next + 1));
             Involved {
                 process: transaction.process,
-                client: (self.name)(transaction.process),
+                client: (self.printer.process)(transaction.process),
                 invoked_ns: transaction.invoked,
                 ended_ns: match transaction.status {
                     Status::Committed { at } => Some(at),
@@ -316,11 +316,15 @@ impl Explainer<'_> {
     fn transaction(&self, node: Node) -> String {
         let (transaction, accesses) = (&self.index.history[node as usize], self.accesses(node));
         let end = match transaction.status {
-            Status::Committed { at } => format!("to {}", Stamp(at)),
+            Status::Committed { at } => format!("to {}", (self.printer.time)(at)),
             Status::Aborted => "aborted".to_owned(),
             Status::Unknown => "outcome unknown".to_owned(),
         };
-        format!("{}, {} {end}: {accesses}", (self.name)(transaction.process), Stamp(transaction.invoked))
+        format!(
+            "{}, {} {end}: {accesses}",
+            (self.printer.process)(transaction.process),
+            (self.printer.time)(transaction.invoked)
+        )
     }
 
     /// Describes an anomaly without a cycle.
@@ -352,8 +356,8 @@ impl Explainer<'_> {
     fn why(&self, step: Step, next: Node, a: &str, b: &str) -> String {
         let (first, second) = (&self.index.history[step.node as usize], &self.index.history[next as usize]);
         match step.kind {
-            Kind::Session => format!("{} executed {a} first", (self.name)(first.process)),
-            Kind::RealTime => format!("{a} was committed before {b} began at {}", Stamp(second.invoked)),
+            Kind::Session => format!("{} executed {a} first", (self.printer.process)(first.process)),
+            Kind::RealTime => format!("{a} was committed before {b} began at {}", (self.printer.time)(second.invoked)),
             Kind::WriteRead => {
                 let is_by_first = |(key, value): &(Key, Value)| {
                     first.accesses.iter().any(|access| access.written() == Some((*key, *value)))

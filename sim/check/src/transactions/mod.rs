@@ -74,6 +74,8 @@ use std::fmt::{self, Debug, Display};
 
 use serde::{Deserialize, Serialize};
 
+use crate::violation::{Printer, seconds};
+
 pub use explain::Anomaly;
 
 pub use crate::violation::{Cycle, Involved};
@@ -246,6 +248,10 @@ pub fn check(history: &[Transaction], budget: u64) -> Report {
 
 /// Like [`check`], but takes a function that provides the name of each process for explanations.
 pub fn check_named(history: &[Transaction], name: &dyn Fn(u32) -> String, budget: u64) -> Report {
+    check_with(history, Printer { process: name, time: &seconds }, budget)
+}
+
+pub(crate) fn check_with(history: &[Transaction], printer: Printer<'_>, budget: u64) -> Report {
     let history = with_committed_results(history);
     let index = index::Index::new(&history);
     if index.ambiguous.is_some() || index.committed().next().is_none() {
@@ -259,7 +265,7 @@ pub fn check_named(history: &[Transaction], name: &dyn Fn(u32) -> String, budget
     // The sort is stable, so anomalies of equal rank stay in order of discovery.
     crate::sort::by_key(&mut found, explain::Found::rank);
     Report {
-        anomalies: found.into_iter().map(|found| found.explain(&index, name)).collect(),
+        anomalies: found.into_iter().map(|found| found.explain(&index, printer)).collect(),
         ambiguous: None,
         witnessed,
     }
