@@ -25,6 +25,9 @@ use crate::models::{CounterOp, CounterRet, SetOp, SetRet};
 use crate::violation::seconds;
 use crate::{Details, Invocation, Missed, Operation, Outcome, Violation};
 
+/// The completion time of an operation with an unknown outcome, which may take effect at any later time.
+const NEVER: u64 = u64::MAX;
+
 /// Checks the additions and reads of a set.
 ///
 /// # Errors
@@ -117,9 +120,10 @@ pub(crate) fn check_counter(
 
 /// The completed reads: invocation, completion and result.
 pub(crate) fn set_reads(all: &[Operation<SetOp, SetRet>]) -> impl Iterator<Item = (u64, u64, &BTreeSet<i64>)> {
-    completed(all).filter_map(
-        |(one, at, ret)| if let SetRet::Values(found) = ret { Some((one.invoked, at, found)) } else { None },
-    )
+    completed(all).filter_map(|(one, at, ret)| match ret {
+        SetRet::Values(found) => Some((one.invoked, at, found)),
+        SetRet::WasPresent(_) | SetRet::Done => None,
+    })
 }
 
 /// When each element may have entered the set: from the first invocation of an addition to the first completion.
@@ -127,20 +131,20 @@ pub(crate) fn set_additions(all: &[Operation<SetOp, SetRet>]) -> BTreeMap<i64, (
     let mut added = BTreeMap::new();
     for one in all {
         let (SetOp::Add { value }, Outcome::Ok { .. } | Outcome::Unknown) = (&one.op, &one.outcome) else { continue };
-        let at = if let Outcome::Ok { at, .. } = one.outcome { at } else { u64::MAX };
+        let at = one.outcome.ok_at().unwrap_or(NEVER);
         let (from, to) = added.entry(*value).or_insert((one.invoked, at));
         (*from, *to) = (one.invoked.min(*from), at.min(*to));
     }
     added
 }
 
-/// The additions that may have taken effect: invocation, completion or `u64::MAX`, and amount.
+/// The additions that may have taken effect: invocation, completion or [`NEVER`], and amount.
 pub(crate) fn counter_additions(all: &[Operation<CounterOp, CounterRet>]) -> impl Iterator<Item = (u64, u64, i128)> {
     all.iter().filter_map(|one| {
         let (CounterOp::Add { by } | CounterOp::FetchAdd { by }) = one.op else { return None };
         match one.outcome {
             Outcome::Ok { at, .. } => Some((one.invoked, at, by.into())),
-            Outcome::Unknown => Some((one.invoked, u64::MAX, by.into())),
+            Outcome::Unknown => Some((one.invoked, NEVER, by.into())),
             Outcome::Failed { .. } => None,
         }
     })

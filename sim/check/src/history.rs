@@ -65,6 +65,11 @@ impl<R> Outcome<R> {
             Outcome::Failed { .. } | Outcome::Unknown => None,
         }
     }
+
+    /// The time of the completion, if the operation succeeded.
+    pub(crate) fn ok_at(&self) -> Option<u64> {
+        if let Outcome::Ok { at, .. } = *self { Some(at) } else { None }
+    }
 }
 
 /// The completed operations, each with the time of its completion and its result.

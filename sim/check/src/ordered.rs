@@ -69,12 +69,12 @@ fn check_completed(mut by_begin: Vec<Completed>) -> Result<(), Violation> {
 
 fn no_index_twice(by_end: &[&Completed]) -> Result<(), Violation> {
     let mut taken = BTreeSet::new();
-    match by_end.iter().find(|one| !one.is_read && !taken.insert(one.index)) {
-        None => Ok(()),
-        Some(Completed { at, index, .. }) => {
-            Err(Violation::about("index", format!("two appends were given the index {index}")).at(*at))
+    for &&Completed { at, index, is_read, .. } in by_end {
+        if !is_read && !taken.insert(index) {
+            return Err(Violation::about("index", format!("two appends were given the index {index}")).at(at));
         }
     }
+    Ok(())
 }
 
 fn follows_real_time(by_begin: &[Completed], by_end: &[&Completed]) -> Result<(), Violation> {

@@ -67,15 +67,17 @@ pub fn check<'h, O, R>(
 }
 
 fn check_sessions(mut accesses: Vec<Timed<'_>>) -> Result<(), Violation> {
-    sort::by_key(&mut accesses, |(_, invoked, ..)| *invoked);
+    sort::by_key(&mut accesses, |timed| timed.invoked);
     let mut keys: BTreeMap<&str, Key> = BTreeMap::new();
-    for (_, _, _, access) in &accesses {
+    for Timed { access, .. } in &accesses {
         keys.entry(access.key).or_default().begin(access.write);
     }
     let mut reads: Vec<(&str, Read)> = Vec::new();
-    for (process, _, at, access) in &accesses {
-        let key = keys.get_mut(access.key).expect("its writes were noted");
-        reads.extend(key.follow(*process, *at, access).map(|read| (access.key, read)));
+    for timed in &accesses {
+        let name = timed.access.key;
+        if let Some(read) = keys.get_mut(name).expect("its writes were noted").follow(timed) {
+            reads.push((name, read));
+        }
     }
     let wrong = reads.iter().filter_map(|(key, read)| {
         let (about, value) = keys[key].unreflected(read)?;
@@ -113,21 +115,23 @@ pub fn check_staleness<'h, O, R>(
 }
 
 fn check_bound(mut accesses: Vec<Timed<'_>>, bound_ns: u64) -> Result<(), Violation> {
-    sort::by_key(&mut accesses, |(_, invoked, ..)| *invoked);
+    sort::by_key(&mut accesses, |timed| timed.invoked);
     let mut keys: BTreeMap<&str, Key> = BTreeMap::new();
     // The writes of each key that have ended: when, and their numbers. The first to end is the last here.
     let mut done: BTreeMap<&str, Vec<(u64, usize)>> = BTreeMap::new();
-    for (_, _, ended, access) in &accesses {
+    for Timed { ended, access, .. } in &accesses {
         let key = keys.entry(access.key).or_default();
         key.begin(access.write);
-        let ended = ended.filter(|_| access.write.is_some()).map(|ended| (ended, key.values.len() - 1));
-        done.entry(access.key).or_default().extend(ended);
+        let done = done.entry(access.key).or_default();
+        if let (Some(ended), Some(_)) = (ended, access.write) {
+            done.push((*ended, key.values.len() - 1));
+        }
     }
     done.values_mut().for_each(|done| sort::by(done, |one, other| other.cmp(one)));
     // The writes that reads must reflect by now. Reads come in order of invocation.
     let mut due: BTreeMap<&str, Writes> = BTreeMap::new();
     let mut stale: Vec<Violation> = Vec::new();
-    for (_, invoked, ended, access) in &accesses {
+    for Timed { invoked, ended, access, .. } in &accesses {
         let (key, done) = (&keys[access.key], done.get_mut(access.key).expect("its writes were noted"));
         let due = due.entry(access.key).or_default();
         while let Some((_, number)) = done.pop_if(|(at, _)| *at + bound_ns < *invoked) {
@@ -143,23 +147,24 @@ fn check_bound(mut accesses: Vec<Timed<'_>>, bound_ns: u64) -> Result<(), Violat
     stale.into_iter().min_by_key(|violation| violation.at_ns).map_or(Ok(()), Err)
 }
 
-/// An access after its session, its invocation time and its completion time.
-type Timed<'h> = (u32, u64, Option<u64>, Access<'h>);
+/// An access, with its session and its times.
+struct Timed<'h> {
+    process: u32,
+    invoked: u64,
+    /// `None` if the outcome is unknown.
+    ended: Option<u64>,
+    access: Access<'h>,
+}
 
 /// The operations that may have taken effect.
 fn accesses<'h, O, R>(
     history: &'h [Operation<O, R>],
     access: impl Fn(&'h O, Option<&'h R>) -> Option<Access<'h>>,
 ) -> Vec<Timed<'h>> {
-    let did = |operation: &'h Operation<O, R>| {
-        let (at, ret) = match &operation.outcome {
-            Outcome::Ok { at, ret } => (Some(*at), Some(ret)),
-            Outcome::Unknown => (None, None),
-            Outcome::Failed { .. } => return None,
-        };
-        access(&operation.op, ret).map(|access| (operation.process, operation.invoked, at, access))
+    let timed = |&Operation { process, ref op, invoked, ref outcome }: &'h Operation<O, R>| {
+        access(op, outcome.ret()).map(|access| Timed { process, invoked, ended: outcome.ok_at(), access })
     };
-    history.iter().filter_map(did).collect()
+    history.iter().filter(|one| !matches!(one.outcome, Outcome::Failed { .. })).filter_map(timed).collect()
 }
 
 /// The writes and sessions of a key. Writes are numbered in order of invocation.
@@ -194,7 +199,9 @@ struct Read<'h> {
 impl Key {
     fn reflected_by(&self, values: &[u64]) -> Writes {
         let mut all = Writes::default();
-        values.iter().filter_map(|value| self.numbers.get(value)).for_each(|number| all.join(&self.past[*number]));
+        for number in values.iter().filter_map(|value| self.numbers.get(value)) {
+            all.join(&self.past[*number]);
+        }
         all
     }
 
@@ -208,19 +215,20 @@ impl Key {
         self.context.push(Seen::default());
     }
 
-    /// Adds the next operation of a session, with its completion time `at`. Returns the operation if it is a read to
-    /// check.
-    fn follow<'h>(&mut self, process: u32, at: Option<u64>, access: &Access<'h>) -> Option<Read<'h>> {
+    /// Adds the next operation of a session. Returns the operation if it is a read to check.
+    fn follow<'h>(&mut self, &Timed { process, ended, access, .. }: &Timed<'h>) -> Option<Read<'h>> {
         let before = self.sessions.get(&process).cloned().unwrap_or_default();
         let number = access.write.map(|write| self.numbers[&write.value]);
         if let Some(number) = number {
             self.context[number] = before.clone();
         }
-        let at = at?;
+        let at = ended?;
         let reflects = self.reflected_by(access.found.unwrap_or_default());
         let session = self.sessions.entry(process).or_default();
         session.read.join(&reflects);
-        number.into_iter().for_each(|number| session.written.insert(number));
+        if let Some(number) = number {
+            session.written.insert(number);
+        }
         access.found.map(|found| Read { at, found, reflects, session: before })
     }
 
@@ -229,10 +237,13 @@ impl Key {
         let lacks = |writes: &Writes| writes.beyond(&read.reflects).map(|number| self.values[number]);
         let in_contexts =
             |of: fn(&Seen) -> &Writes| read.reflects.iter().find_map(|number| lacks(of(&self.context[number])));
-        let own = lacks(&read.session.written).map(|value| ("read-your-writes", value));
-        own.or_else(|| Some(("monotonic-reads", lacks(&read.session.read)?)))
-            .or_else(|| Some(("monotonic-writes", in_contexts(|seen| &seen.written)?)))
-            .or_else(|| Some(("writes-follow-reads", in_contexts(|seen| &seen.read)?)))
+        let lacking = [
+            ("read-your-writes", lacks(&read.session.written)),
+            ("monotonic-reads", lacks(&read.session.read)),
+            ("monotonic-writes", in_contexts(|seen| &seen.written)),
+            ("writes-follow-reads", in_contexts(|seen| &seen.read)),
+        ];
+        lacking.into_iter().find_map(|(guarantee, value)| value.map(|value| (guarantee, value)))
     }
 }
 

@@ -34,13 +34,16 @@ impl Object<'_, '_> {
                 f @ ("read" | "transfer") => Ok(f == "read"),
                 _ => Err(call.is_not("`:read` or `:transfer`")),
             },
-            |is_read, call| is_read.then(|| Ok((call.output, balances(call.output)?))).transpose(),
+            |is_read, call| {
+                if *is_read { balances(call.output).map(|found| Some((call.output, found))) } else { Ok(None) }
+            },
         )?;
-        let reads: Vec<_> = completed(&all).filter_map(|(_, at, read)| Some((at, read.as_ref()?))).collect();
+        let reads: Vec<_> = completed(&all).filter_map(|(_, at, read)| read.as_ref().map(|read| (at, read))).collect();
         let is_empty = self.options.initial.is_none() && reads.iter().all(|(_, (_, found))| found.is_empty());
-        let Some((first, (_, first_found))) = reads.first().filter(|_| !is_empty) else {
+        if reads.is_empty() || is_empty {
             return Ok(Finding::Vacuous("the accounts were never read, so nothing was checked".to_owned()));
-        };
+        }
+        let (first, (_, first_found)) = &reads[0];
 
         // Transfers keep the total, so without an initial one the first read sets it.
         let initial = self.options.initial.as_ref().and_then(|initial| total(initial).ok());

@@ -19,7 +19,7 @@ impl<'h> Object<'_, 'h> {
             _ => Err(call.is_not("`:read`, `:add` or `:fetch-add`")),
         };
         let mut all = operations(self.calls, op, |op, call| match op {
-            CounterOp::Add { .. } => Self::repeated(call).map(|()| CounterRet::Done),
+            CounterOp::Add { .. } => Self::confirmed(call, CounterRet::Done),
             // A counter that nobody has written may not exist yet.
             _ if call.output.is_nil() => Ok(CounterRet::Value(0)),
             _ => Ok(CounterRet::Value(call.output.integer()?)),

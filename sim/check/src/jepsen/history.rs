@@ -2,12 +2,10 @@
 //!
 //! The checkers get *positions* in place of times: the offset of an event in the file, plus [`START`].
 
-use std::mem::take;
-
 use serde::Serialize;
 
 use super::syntax::{self, Place};
-use super::{Value, write};
+use super::{Model, Value, write};
 use crate::hash::FixedMap;
 use crate::lines::{self, Ended, Line};
 use crate::violation::seconds;
@@ -15,6 +13,9 @@ use crate::{Operation, Outcome, ParseError};
 
 /// The position of the file's first byte. The operations that make the initial state come before it.
 pub(super) const START: u64 = 1 << 32;
+
+/// The process of those operations.
+pub(super) const INITIAL_PROCESS: u32 = u32::MAX;
 
 /// A parsed history, in which each invocation is paired with its completion.
 #[derive(Clone, Debug, Default)]
@@ -103,6 +104,11 @@ impl<'h> Call<'h> {
         self.further_fields().find(|(name, key)| name.name() == Some("key") && !key.is_nil()).map(|(_, key)| key)
     }
 
+    /// The `:model` of an exported operation.
+    pub(super) fn model(&self) -> Option<Model> {
+        self.field("model").and_then(Value::name).and_then(Model::named)
+    }
+
     /// The names and values of all further fields of both events.
     pub(super) fn further_fields(&self) -> impl Iterator<Item = &'h (Value, Value)> + use<'h> {
         let Pair { invocation, completion, .. } = self.pair;
@@ -120,7 +126,7 @@ impl<'h> Call<'h> {
 
     /// The position of an `:ok`.
     pub(super) fn ok(&self) -> Option<u64> {
-        if let Outcome::Ok { at, .. } = self.outcome() { Some(at) } else { None }
+        self.outcome().ok_at()
     }
 
     /// The argument. Some clients choose it themselves, and report it only in the completion.
@@ -184,30 +190,48 @@ struct ProcessState {
     idle_from: u64,
 }
 
-impl Pairing {
-    pub(super) fn add(&mut self, place: Place, event: Value) -> Result<(), ParseError> {
-        let Pairing { history, current } = self;
+/// The fields of an event, as the file has them.
+#[derive(Default)]
+struct Fields {
+    kind: Value,
+    process: Value,
+    f: Value,
+    time: Value,
+    value: Value,
+    rest: Vec<(Value, Value)>,
+}
+
+impl Fields {
+    fn of(event: Value) -> Result<Fields, String> {
         let event = if let Value::Tagged(record) = event { record.1 } else { event };
-        let Value::Map(fields) = event else { return Err(place.error(event.is_not("an event: a map with `:type`"))) };
-        let [mut what, mut name, mut f, mut time, mut value] = [const { Value::Nil }; 5];
-        let mut rest = Vec::new();
-        for (key, field) in fields {
+        let Value::Map(all) = event else { return Err(event.is_not("an event: a map with `:type`")) };
+        let mut fields = Fields::default();
+        for (key, field) in all {
             match key.name() {
-                Some("type") => what = field,
-                Some("process") => name = field,
-                Some("f") => f = field,
-                Some("time") => time = field,
-                Some("value") => value = field,
+                Some("type") => fields.kind = field,
+                Some("process") => fields.process = field,
+                Some("f") => fields.f = field,
+                Some("time") => fields.time = field,
+                Some("value") => fields.value = field,
                 Some("index" | "error" | "exception") => {}
-                _ => rest.push((key, field)),
+                _ => fields.rest.push((key, field)),
             }
         }
-        let ended = match what.name() {
+        Ok(fields)
+    }
+}
+
+impl Pairing {
+    /// Adds the next event of the file.
+    pub(super) fn add(&mut self, place: Place, event: Value) -> Result<(), String> {
+        let Pairing { history, current } = self;
+        let Fields { kind, process: name, f, time, value, rest } = Fields::of(event)?;
+        let ended = match kind.name() {
             Some("invoke") => None,
             Some("ok") => Some(Ended::Ok),
             Some("fail") => Some(Ended::Failed),
             Some("info") => Some(Ended::Unknown),
-            _ => return Err(place.error(what.is_not("`:type` to be `:invoke`, `:ok`, `:fail` or `:info`"))),
+            _ => return Err(kind.is_not("`:type` to be `:invoke`, `:ok`, `:fail` or `:info`")),
         };
         if name.name() == Some("nemesis") {
             history.skipped += 1;
@@ -222,45 +246,33 @@ impl Pairing {
             history.processes.push(name.clone());
             ProcessState { number: history.processes.len() as u32 - 1, open: None, idle_from: START - 1 }
         });
-        match (ended, take(&mut process.open)) {
+        match (ended, process.open.take()) {
             (None, Some(open)) => {
                 let since = history.place(history.pairs[open].invoked);
-                let message = format!(
+                return Err(format!(
                     "process {} invokes an operation while its operation from {since} is open; give concurrent \
                      operations different `:process`es",
                     name.short()
-                );
-                return Err(place.error(message));
+                ));
             }
             (None, None) => {
-                (process.open, history.has_invocations) = (Some(history.pairs.len()), true);
+                history.has_invocations = true;
+                process.open = Some(history.pairs.len());
                 let process = process.number;
                 history.pairs.push(Pair { process, f, invoked: position, invocation: event, completion: None });
             }
             (Some(ended), Some(open)) => {
-                let Pair { f: invoked_f, invoked, invocation, .. } = &history.pairs[open];
-                if !f.is_empty() && !invoked_f.is_empty() && f != *invoked_f {
-                    let since = history.place(*invoked);
-                    return Err(
-                        place.error(format!("expected the completion of `:{invoked_f}` from {since}, found `:{f}`"))
-                    );
-                }
-                if let [Some(key), Some(other)] = [&invocation.rest, &event.rest].map(|rest| rest.field("key"))
-                    && key != other
-                    && !key.is_nil()
-                {
-                    return Err(place.error(other.is_not(&format!("the `:key` `{}` of the invocation", key.short()))));
-                }
+                history.check_completion(&history.pairs[open], &f, &event)?;
                 history.pairs[open].completion = Some((ended, event));
             }
             (Some(ended), None) => {
-                let (invoked, invocation) = (process.idle_from, event.clone());
+                let (invocation, completion) = (event.clone(), Some((ended, event)));
                 history.pairs.push(Pair {
                     process: process.number,
                     f,
-                    invoked,
+                    invoked: process.idle_from,
                     invocation,
-                    completion: Some((ended, event)),
+                    completion,
                 });
             }
         }
@@ -305,15 +317,30 @@ impl History {
             return History::of_lines(text);
         }
         let mut pairing = Pairing::default();
-        syntax::events(text, &mut |place, event| pairing.add(place, event))?;
+        syntax::events(text, &mut |place, event| pairing.add(place, event).map_err(|why| place.error(why)))?;
         pairing.finish()
+    }
+
+    /// Checks that a completion has the function and the key of its invocation, as far as both have them.
+    fn check_completion(&self, open: &Pair, f: &str, completion: &Event) -> Result<(), String> {
+        if !f.is_empty() && !open.f.is_empty() && *f != *open.f {
+            let since = self.place(open.invoked);
+            return Err(format!("expected the completion of `:{}` from {since}, found `:{f}`", open.f));
+        }
+        match (open.invocation.rest.field("key"), completion.rest.field("key")) {
+            (Some(key), Some(other)) if key != other && !key.is_nil() => {
+                Err(other.is_not(&format!("the `:key` `{}` of the invocation", key.short())))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// The history in a file of [`Line`]s. Each event has the place of its line.
     fn of_lines(text: &str) -> Result<History, ParseError> {
         let lines = lines::from_json(text)?;
         let numbers = (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()).map(|(number, _)| number);
-        let (numbers, mut history): (Vec<u32>, _) = (numbers.collect(), History::parse(&write(&lines))?);
+        let numbers: Vec<u32> = numbers.collect();
+        let mut history = History::parse(&write(&lines))?;
         for (mark, (op, _)) in history.marks.iter_mut().zip(write::order(&write::renumbered(&lines))) {
             mark.line = numbers[op];
         }
@@ -413,7 +440,7 @@ impl History {
     }
 
     pub(super) fn mark(&self, position: u64) -> Option<Mark> {
-        Some(self.marks[self.index(position)?])
+        self.index(position).map(|index| self.marks[index])
     }
 
     pub(super) fn error(&self, BadEvent(position, message): BadEvent) -> ParseError {

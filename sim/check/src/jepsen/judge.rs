@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::history::{BadEvent, Call};
 use super::legend::Legend;
 use super::objects::{Finding, Object};
-use super::transactions::{Wanted, Workload, transactions};
+use super::transactions::{Wanted, transactions};
 use super::{Counts, Error, History, Model, Options, Value, bank, independent, unused};
 use crate::lines::NO_MODEL;
 use crate::transactions::{Isolation, Level, Order, check_with};
@@ -96,10 +96,9 @@ fn counted(count: usize, one: &str) -> String {
 
 const NOTHING_SUCCEEDED: &str = "no operation succeeded, so nothing was checked";
 
-/// The `:model` of an exported operation; `Some(None)` if it says that it has none.
-fn exported_model(call: &Call<'_>) -> Option<Option<Model>> {
-    let name = call.field("model")?.name()?;
-    if name == NO_MODEL { Some(None) } else { Model::named(name).map(Some) }
+/// Whether an exported operation says that it fits no model.
+fn has_no_model(call: &Call<'_>) -> bool {
+    call.field("model").and_then(Value::name) == Some(NO_MODEL)
 }
 
 /// Whether the operations of an `exported` model are checked when `wanted` is asked for.
@@ -114,7 +113,7 @@ impl History {
     ///
     /// Fails if an event does not fit the model, or if an option does not apply to the model.
     pub fn check(&self, options: &Options) -> Result<Judgement, Error> {
-        let mut calls = self.calls();
+        let calls = self.calls();
         let Some(model) = choose_model(&calls, options.model)? else {
             let explanation = "these exported operations have no model, so only their original run can check them";
             return Ok(Judgement {
@@ -124,10 +123,11 @@ impl History {
             });
         };
         refuse_what_does_not_apply(model, options)?;
-        let is_other = |call: &mut Call<'_>| {
-            exported_model(call).is_some_and(|own| !own.is_some_and(|own| is_checked_as(own, model)))
-        };
-        let left_out: usize = calls.extract_if(.., is_other).map(|call| call.events()).sum();
+        let (calls, others): (Vec<_>, Vec<_>) = calls.into_iter().partition(|call| match call.model() {
+            Some(own) => is_checked_as(own, model),
+            None => !has_no_model(call),
+        });
+        let left_out: usize = others.iter().map(Call::events).sum();
         let mut judgement =
             Judgement { model: Some(model.names()[0]), counts: self.counts(&calls, left_out), ..Judgement::default() };
         judgement.is_vacuous = judgement.counts.ok == 0;
@@ -154,10 +154,10 @@ impl History {
 
 /// The model that is asked for, or that an exported history names. `None` if it says that it has none.
 fn choose_model(calls: &[Call<'_>], wanted: Option<Model>) -> Result<Option<Model>, Error> {
-    let exported = || calls.iter().filter_map(exported_model).flatten();
+    let exported = || calls.iter().filter_map(Call::model);
     let Some(first) = exported().next() else {
         return match wanted {
-            _ if !calls.is_empty() && calls.iter().all(|call| exported_model(call).is_some()) => Ok(None),
+            _ if !calls.is_empty() && calls.iter().all(has_no_model) => Ok(None),
             Some(wanted) => Ok(Some(wanted)),
             None => {
                 Err(Error::options("the history does not specify its model", "specify the model of its operations"))
@@ -190,7 +190,10 @@ fn refuse_what_does_not_apply(model: Model, options: &Options) -> Result<(), Err
         Bank => &[],
         _ => &["linearizable"],
     };
-    if let Some(level) = options.level.as_deref().filter(|level| !model.is_transactional() && !levels.contains(level)) {
+    if let Some(level) = options.level.as_deref()
+        && !model.is_transactional()
+        && !levels.contains(&level)
+    {
         let help =
             if levels.is_empty() { "omit the level".into() } else { format!("its levels: {}", levels.join(", ")) };
         return refuse(&format!("level `{level}`"), &help);
@@ -254,7 +257,9 @@ impl<'h> Judge<'h> {
             _ if judgement.counts.ok == 0 => (Validity::Unknown, NOTHING_SUCCEEDED.to_owned()),
             (Some(mut violation), _) => {
                 judgement.details = violation.details.take();
-                (Validity::Fail, judgement.violation.insert(violation).explanation.clone())
+                let explanation = violation.explanation.clone();
+                judgement.violation = Some(violation);
+                (Validity::Fail, explanation)
             }
             (None, Some((why, is_vacuous))) => {
                 judgement.is_vacuous = is_vacuous;
@@ -307,8 +312,7 @@ impl<'h> Judge<'h> {
         let Judge { ref legend, model, options } = *self;
         let history = legend.history;
         let wanted = self.wanted_level(calls)?;
-        let all = transactions(calls, Workload::of(model), options.initial.as_ref(), legend)
-            .map_err(|bad| history.error(bad))?;
+        let all = transactions(calls, model, options.initial.as_ref(), legend).map_err(|bad| history.error(bad))?;
         if judgement.counts.ok == 0 {
             judgement.explanation = NOTHING_SUCCEEDED.to_owned();
             return Ok(());
@@ -342,7 +346,7 @@ impl<'h> Judge<'h> {
             (Validity::Unknown, format!("no violation of {weaker} found, but {name} can only be proven via {stronger}"))
         };
 
-        let is_implied = |level: &&Level| held.iter().any(|other| other != *level && other.common(**level) == **level);
+        let is_implied = |level: &&Level| held.iter().any(|other| other != *level && other.implies(**level));
         let strongest: Vec<String> = held.iter().filter(|level| !is_implied(level)).map(Level::to_string).collect();
         judgement.verdict = verdict;
         judgement.explanation = match strongest.is_empty() {
@@ -357,15 +361,15 @@ impl<'h> Judge<'h> {
         if let Some(name) = &self.options.level {
             return Wanted::named(name);
         }
-        let mut common = None;
+        let mut levels = Vec::new();
         for call in calls {
             let Some(name) = call.field("level").filter(|name| !name.is_nil()) else { continue };
             let Some(level) = name.name().and_then(Level::named) else {
                 let expected = name.is_not("`:level` to be an isolation level such as `:serializable`");
                 return Err(self.legend.history.error(call.bad_input(expected)).into());
             };
-            common = Some(common.map_or(level, |common: Level| common.common(level)));
+            levels.push(level);
         }
-        Ok(common.unwrap_or(Isolation::Serializable.with(Order::RealTime)).into())
+        Ok(levels.into_iter().reduce(Level::common).unwrap_or(Isolation::Serializable.with(Order::RealTime)).into())
     }
 }

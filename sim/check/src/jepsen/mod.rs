@@ -68,6 +68,5 @@ pub use history::{Counts, History};
 pub use judge::{Anomaly, Judgement, Validity};
 pub use options::{Error, Model, Options};
 pub use recorder::{Recorder, Rejected};
-pub use transactions::Workload;
 pub use value::Value;
 pub use write::{renumbered, write};

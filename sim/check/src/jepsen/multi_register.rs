@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Value;
-use super::history::{BadEvent, Call, operations};
+use super::history::{BadEvent, Call, INITIAL_PROCESS, operations};
 use super::objects::{Finding, Object, micro_op};
 use crate::models::{MicroOp, MultiRegister, Register, RegisterOp, RegisterRet};
 use crate::{Operation, Outcome};
@@ -48,7 +48,7 @@ impl<'h> Object<'_, 'h> {
         let nil = self.code(&Value::Nil);
         let violations = projections(all, nil).into_iter().filter_map(|(key, mut register)| {
             // Unless it has an initial value, a register begins with `nil`.
-            if register.iter().all(|one| one.process != u32::MAX) {
+            if register.iter().all(|one| one.process != INITIAL_PROCESS) {
                 Self::begin_with(&mut register, [(RegisterOp::Write { value: nil }, RegisterRet::Done)]);
             }
             let Finding::Fail(mut violation) = self.search::<Register>(&register, self.options.budget) else {

@@ -1,6 +1,6 @@
 //! Linearizability of one object: the events of each model.
 
-use super::history::{BadEvent, Call, operations};
+use super::history::{BadEvent, Call, INITIAL_PROCESS, operations};
 use super::legend::Legend;
 use super::{Model, Options, Value};
 use crate::linearizable::{self, Linearizability};
@@ -75,7 +75,7 @@ impl<'h> Object<'_, 'h> {
         operations: &Operations<M>,
         found: Option<Finding>,
     ) -> Finding {
-        let budget = self.options.budget.min(if found.is_some() { EXPLANATION } else { u64::MAX });
+        let budget = if found.is_some() { self.options.budget.min(EXPLANATION) } else { self.options.budget };
         match (self.search::<M>(operations, budget), found) {
             (Finding::Unknown(_) | Finding::Vacuous(_) | Finding::Pass, Some(found)) => found,
             (finding, _) => finding,
@@ -96,11 +96,11 @@ impl<'h> Object<'_, 'h> {
         (!value.is_nil()).then(|| self.code(value))
     }
 
-    /// The argument of an operation whose `:ok` repeats it. Jepsen's checkers read that one, so the two must agree.
-    pub(super) fn repeated(call: &Call<'h>) -> Result<(), String> {
-        let is_same = call.output == call.argument() || matches!(call.output, Value::Nil | Value::Bool(true));
-        if is_same {
-            Ok(())
+    /// Returns `ret` for an operation whose `:ok` repeats its argument. Jepsen's checkers read the repetition, so the
+    /// two must agree.
+    pub(super) fn confirmed<R>(call: &Call<'h>, ret: R) -> Result<R, String> {
+        if call.output == call.argument() || matches!(call.output, Value::Nil | Value::Bool(true)) {
+            Ok(ret)
         } else {
             Err(call.output.is_not(&format!("`{}`, as in the invocation", call.input.short())))
         }
@@ -108,7 +108,9 @@ impl<'h> Object<'_, 'h> {
 
     /// Adds the operations that make the initial state. They come one after another, before all others.
     pub(super) fn begin_with<O, R>(operations: &mut Vec<Operation<O, R>>, first: impl IntoIterator<Item = (O, R)>) {
-        operations.extend((0..).zip(first).map(|(n, (op, ret))| Operation::ok(u32::MAX, 2 * n..2 * n + 1, op, ret)));
+        for (n, (op, ret)) in (0..).zip(first) {
+            operations.push(Operation::ok(INITIAL_PROCESS, 2 * n..2 * n + 1, op, ret));
+        }
     }
 
     /// The items of the initial value.
@@ -136,9 +138,9 @@ impl<'h> Object<'_, 'h> {
         let mut all = operations(self.calls, op, |op, call| match op {
             RegisterOp::Read if initial.is_some() => Ok(RegisterRet::Value(Some(self.code(call.output)))),
             RegisterOp::Read => Ok(RegisterRet::Value(self.optional(call.output))),
-            RegisterOp::Write { .. } => Self::repeated(call).map(|()| RegisterRet::Done),
+            RegisterOp::Write { .. } => Self::confirmed(call, RegisterRet::Done),
             RegisterOp::Cas { .. } if !has_succeeded(call) => Ok(RegisterRet::Swapped(false)),
-            RegisterOp::Cas { .. } => Self::repeated(call).map(|()| RegisterRet::Swapped(true)),
+            RegisterOp::Cas { .. } => Self::confirmed(call, RegisterRet::Swapped(true)),
         })?;
         Self::begin_with(
             &mut all,
@@ -157,7 +159,7 @@ impl<'h> Object<'_, 'h> {
         };
         operations(self.calls, op, |op, call| match op {
             KvOp::Get { .. } => Ok(KvRet::Value(value(call.output))),
-            _ => Self::repeated(call).map(|()| KvRet::Done),
+            _ => Self::confirmed(call, KvRet::Done),
         })
     }
 
@@ -190,9 +192,9 @@ impl<'h> Object<'_, 'h> {
         operations(self.calls, op, |op, call| {
             Ok(match op {
                 StoreOp::Get { .. } => StoreRet::Value(text(call.output)),
-                StoreOp::Put { .. } | StoreOp::Append { .. } => Self::repeated(call).map(|()| StoreRet::Done)?,
+                StoreOp::Put { .. } | StoreOp::Append { .. } => Self::confirmed(call, StoreRet::Done)?,
                 StoreOp::Cas { .. } if !has_succeeded(call) => StoreRet::Swapped(false),
-                StoreOp::Cas { .. } => Self::repeated(call).map(|()| StoreRet::Swapped(true))?,
+                StoreOp::Cas { .. } => Self::confirmed(call, StoreRet::Swapped(true))?,
                 StoreOp::Delete { .. } => StoreRet::Deleted(call.output.boolean()?),
                 StoreOp::Scan { .. } => {
                     StoreRet::Pairs(call.output.list()?.iter().map(pair).collect::<Result<_, String>>()?)
@@ -216,7 +218,7 @@ impl<'h> Object<'_, 'h> {
             Ok(match op {
                 ListOp::Read => ListRet::Values(call.output.list()?.iter().map(|item| self.code(item)).collect()),
                 ListOp::Pop => ListRet::Popped(self.optional(call.output)),
-                ListOp::Append { .. } | ListOp::Insert { .. } => Self::repeated(call).map(|()| ListRet::Done)?,
+                ListOp::Append { .. } | ListOp::Insert { .. } => Self::confirmed(call, ListRet::Done)?,
             })
         })?;
         Self::begin_with(&mut all, self.initial_items().map(|value| (ListOp::Append { value }, ListRet::Done)));
@@ -241,14 +243,15 @@ impl<'h> Object<'_, 'h> {
     }
 
     fn log(&self) -> Result<Finding, BadEvent> {
-        let op = |call: &Call<'h>| match call.f() {
-            "append" => Ok(ordered::Access::Append as fn(u64) -> ordered::Access),
-            "read" => Ok(ordered::Access::Read as fn(u64) -> ordered::Access),
+        let is_append = |call: &Call<'h>| match call.f() {
+            f @ ("append" | "read") => Ok(f == "append"),
             _ => Err(call.is_not("`:append` or `:read`")),
         };
-        let all = operations(self.calls, op, |_, call| call.output.natural())?;
-        let Err(Violation { at_ns, explanation, .. }) = ordered::check(&all, |access, index| Some(access(*index)))
-        else {
+        let all = operations(self.calls, is_append, |&is_append, call| {
+            let index = call.output.natural()?;
+            Ok(if is_append { ordered::Access::Append(index) } else { ordered::Access::Read(index) })
+        })?;
+        let Err(Violation { at_ns, explanation, .. }) = ordered::check(&all, |_, access| Some(*access)) else {
             return Ok(Finding::Pass);
         };
         let at = at_ns.unwrap_or_default();

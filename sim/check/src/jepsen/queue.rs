@@ -44,7 +44,7 @@ impl<'h> Object<'_, 'h> {
             _ => Err(call.is_not("`:enqueue`, `:dequeue` or `:drain`")),
         };
         let mut all = operations(&calls, op, |op, call| match op {
-            QueueOp::Enqueue { .. } => Self::repeated(call).map(|()| QueueRet::Done),
+            QueueOp::Enqueue { .. } => Self::confirmed(call, QueueRet::Done),
             QueueOp::Dequeue => Ok(QueueRet::Value(self.optional(call.output))),
         })?;
         Self::begin_with(&mut all, self.initial_items().map(|value| (QueueOp::Enqueue { value }, QueueRet::Done)));
@@ -87,16 +87,19 @@ impl<'h> Object<'_, 'h> {
         let drained = self.calls.iter().rfind(|call| call.f() == "drain" && call.ok().is_some());
         let until = drained.map_or(u64::MAX, |drain| drain.pair.invoked);
         let mut left: BTreeMap<i64, i64> = balances.iter().map(|(value, balance)| (*value, balance.dequeued)).collect();
-        let mut missing = Vec::new();
+        let (mut missing, mut later) = (Vec::new(), 0);
         for (one, at, _) in completed(&all) {
             if let QueueOp::Enqueue { value } = one.op {
                 let left = left.entry(value).or_default();
                 *left -= 1;
-                missing.extend((*left < 0).then_some((value, at, Invocation::of(one))));
+                if *left < 0 && at > until {
+                    later += 1;
+                } else if *left < 0 {
+                    missing.push((value, at, Invocation::of(one)));
+                }
             }
         }
         let unknown = all.iter().filter(|one| one.op == QueueOp::Dequeue && one.outcome == Outcome::Unknown).count();
-        let later = missing.extract_if(.., |(_, at, _)| *at > until).count();
         let count = missing.len();
         Ok(match (missing.first(), drained.zip(drained.and_then(Call::ok))) {
             (Some((value, since, _)), Some((drain, at))) if count > unknown => {

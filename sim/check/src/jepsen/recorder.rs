@@ -1,6 +1,6 @@
 //! A history that grows while its clients run.
 
-use super::history::Pairing;
+use super::history::{INITIAL_PROCESS, Pairing};
 use super::syntax::Place;
 use super::{Error, Options, Validity, Value};
 use crate::{Details, Missed, Violation};
@@ -56,7 +56,7 @@ impl Recorder {
         self.pairing.history.is_recorded = true;
         // Positions leave a gap, for the time at which a process becomes idle.
         let place = Place { offset: 2 * self.events, line: self.events, column: 1 };
-        self.pairing.add(place, Value::Map(fields.into())).map_err(|error| error.message)
+        self.pairing.add(place, Value::Map(fields.into()))
     }
 
     /// Checks the history recorded so far. `process_of` returns the process number of the n-th invocation, for
@@ -79,20 +79,22 @@ impl Recorder {
             Validity::Fail => judgement.violation.expect("a failure has its violation"),
         };
         let convert = |process: &mut u32, invoked: &mut u64, ended: &mut Option<u64>| {
-            *process = history.invocation_at(*invoked).map_or(u32::MAX, process_of);
+            *process = history.invocation_at(*invoked).map_or(INITIAL_PROCESS, process_of);
             (*invoked, *ended) = (time(*invoked), ended.map(time));
         };
         let mut details = judgement.details;
         let missed = match details.as_deref_mut() {
             Some(Details::Linearization(data)) => {
                 data.at_ns = time(data.at_ns);
-                let steps = data.operations.iter_mut();
-                steps.for_each(|step| convert(&mut step.process, &mut step.invoked_ns, &mut step.ended_ns));
+                for step in &mut data.operations {
+                    convert(&mut step.process, &mut step.invoked_ns, &mut step.ended_ns);
+                }
                 data.missed.as_mut()
             }
             Some(Details::Cycle(cycle)) => {
-                let all = cycle.transactions.iter_mut();
-                all.for_each(|one| convert(&mut one.process, &mut one.invoked_ns, &mut one.ended_ns));
+                for one in &mut cycle.transactions {
+                    convert(&mut one.process, &mut one.invoked_ns, &mut one.ended_ns);
+                }
                 cycle.missed.as_mut()
             }
             Some(Details::Lost(missed)) => Some(missed),

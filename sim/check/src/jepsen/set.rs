@@ -29,7 +29,7 @@ impl<'h> Object<'_, 'h> {
             (SetOp::Contains { .. }, found) => Ok(SetRet::WasPresent(found.boolean()?)),
             // Only in an exported history is the meaning of such a result known.
             (_, Value::Bool(was)) if call.field("model").is_some() => Ok(SetRet::WasPresent(*was)),
-            _ => Self::repeated(call).map(|()| SetRet::Done),
+            _ => Self::confirmed(call, SetRet::Done),
         })?;
         Self::begin_with(&mut all, self.initial_items().map(|value| (SetOp::Add { value }, SetRet::Done)));
         Ok(all)
@@ -40,15 +40,21 @@ impl<'h> Object<'_, 'h> {
         if completed(all).all(|(.., ret)| *ret == SetRet::Done) {
             return Some(Finding::Vacuous("the set was never read, so nothing was checked".to_owned()));
         }
-        let (call, at) = self.calls.iter().zip(all).find_map(|(call, one)| match &one.outcome {
-            Outcome::Ok { at, ret: SetRet::Values(found) } if found.len() < call.output.elements().ok()?.len() => {
-                Some((call, *at))
+        for (call, one) in self.calls.iter().zip(all) {
+            let Outcome::Ok { at, ret: SetRet::Values(distinct) } = &one.outcome else { continue };
+            let elements = call.output.elements().unwrap_or_default();
+            if elements.len() == distinct.len() {
+                continue;
             }
-            _ => None,
-        })?;
-        let mut seen = BTreeSet::new();
-        let twice = call.output.elements().ok()?.iter().map(|one| self.code(one)).find(|one| !seen.insert(*one))?;
-        Some(Finding::fail(at, format!("set: the read at {} contains {twice} twice", self.moment(at))))
+            let mut seen = BTreeSet::new();
+            for element in elements.iter().map(|one| self.code(one)) {
+                if !seen.insert(element) {
+                    let text = format!("set: the read at {} contains {element} twice", self.moment(*at));
+                    return Some(Finding::fail(*at, text));
+                }
+            }
+        }
+        None
     }
 
     /// A set that only grows is decided without a search. The search then explains a violation by few elements.
@@ -91,14 +97,14 @@ impl<'h> Object<'_, 'h> {
     /// The positions of the `:ok`s of the reads with `:final? true`. If there are no such reads, that of the last
     /// successful read, provided that it began after all successful additions.
     pub(super) fn final_reads(&self) -> Vec<u64> {
-        let (reads, additions): (Vec<_>, Vec<_>) = self.calls.iter().partition(|call| call.f() == "read");
-        let is_marked = |call: &&&Call<'_>| call.field("final?") == Some(&Value::Bool(true));
-        if reads.iter().any(|call| is_marked(&call)) {
-            return reads.iter().filter(is_marked).filter_map(|call| call.ok()).collect();
+        let reads = || self.calls.iter().filter(|call| call.f() == "read");
+        let is_marked = |call: &Call<'_>| call.field("final?") == Some(&Value::Bool(true));
+        if reads().any(is_marked) {
+            return reads().filter(|call| is_marked(call)).filter_map(Call::ok).collect();
         }
-        let added = additions.iter().filter_map(|call| call.ok()).max();
-        let late = reads.iter().filter(|call| added < Some(call.pair.invoked));
-        late.filter_map(|call| call.ok()).next_back().into_iter().collect()
+        let last_addition = self.calls.iter().filter(|call| call.f() != "read").filter_map(Call::ok).max();
+        let late = reads().filter(|call| last_addition.is_none_or(|added| added < call.pair.invoked));
+        Vec::from_iter(late.filter_map(Call::ok).next_back())
     }
 }
 
@@ -135,7 +141,7 @@ fn linearize(all: &Operations) -> Result<(), BTreeSet<i64>> {
         }
         sort::by_key(&mut new, |element| added.get(element));
         for element in new {
-            let (from, to) = added.get(&element).ok_or([element])?;
+            let Some((from, to)) = added.get(&element) else { return Err([element].into()) };
             order.push((*from, *to, Some(element)));
         }
         order.push((invoked, at, None));

@@ -34,7 +34,9 @@ pub(super) fn events(
     let is_table = reader.skip()?.is_some_and(|first| !b"{[(#^".contains(&first));
     let mut event = |reader: &mut Reader<'_>| {
         reader.is_edn = false;
-        each(reader.place(reader.at), if is_table { reader.row()? } else { reader.value()? })
+        let place = reader.place(reader.at);
+        let value = if is_table { reader.row() } else { reader.value() }?;
+        each(place, value)
     };
     while let Some(next) = reader.skip()? {
         if is_table || !b"[(".contains(&next) {
@@ -125,7 +127,9 @@ impl<'a> Reader<'a> {
                 format!("missing `{}` for the value that begins here; the file may be truncated", char::from(close));
             return Err(self.error(open, message));
         };
-        self.at += usize::from(next == close);
+        if next == close {
+            self.at += 1;
+        }
         Ok(next == close)
     }
 
@@ -195,7 +199,9 @@ impl<'a> Reader<'a> {
                 let after = &self.rest()[1..];
                 let is_literal =
                     ["true", "false", "null", "NaN", "Infinity"].iter().any(|word| after.starts_with(word));
-                self.at += usize::from(is_literal || !after.starts_with(char::is_alphabetic));
+                if is_literal || !after.starts_with(char::is_alphabetic) {
+                    self.at += 1;
+                }
             }
             if let (Some(namespace), Value::Keyword(name) | Value::Symbol(name)) = (namespace, &mut key) {
                 match name.split_once('/') {
@@ -288,13 +294,16 @@ impl<'a> Reader<'a> {
 
     /// Consumes a string, and returns the text between its quotes.
     fn quoted(&mut self) -> Result<&'a str, ParseError> {
-        let (inside, mut is_escaped) = (&self.rest()[1..], false);
-        let is_end = |byte| {
-            let is_end = byte == b'"' && !is_escaped;
-            is_escaped = byte == b'\\' && !is_escaped;
-            is_end
-        };
-        let len = inside.bytes().position(is_end).ok_or_else(|| self.error(self.at, "an unterminated string"))?;
+        let inside = &self.rest()[1..];
+        let mut len = 0;
+        loop {
+            match inside.as_bytes().get(len) {
+                Some(b'"') => break,
+                Some(b'\\') => len += 2,
+                Some(_) => len += 1,
+                None => return Err(self.error(self.at, "an unterminated string")),
+            }
+        }
         self.at += len + 2;
         Ok(&inside[..len])
     }

@@ -1,45 +1,19 @@
 //! Transactions as Elle reads them: `:value` is a vector of micro-operations.
+//!
+//! As an extension to Elle, `[:scan [3 5] [[4 [1 2]]]]` reads the lists in a half-open range of keys.
 
 use super::history::{BadEvent, Call};
 use super::legend::Legend;
 use super::objects::micro_op;
-use super::{Error, History, Model, Value};
+use super::{Error, Model, Value};
+use crate::Outcome;
 use crate::hash::FixedMap;
 use crate::transactions::{Access, Isolation, Level, Order, Status, Transaction};
-use crate::{Outcome, ParseError};
-
-/// Elle's two kinds of transactional workload.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Workload {
-    /// Appends to lists and reads them: `[[:append 3 1] [:r 4 [1 2]]]`. As an extension to Elle,
-    /// `[:scan [3 5] [[4 [1 2]]]]` reads the lists in a half-open range of keys.
-    ListAppend,
-    /// Writes registers and reads them: `[[:w 3 1] [:r 4 2]]`.
-    RwRegister,
-}
-
-impl Workload {
-    pub(super) fn of(model: Model) -> Workload {
-        if model == Model::RwRegister { Workload::RwRegister } else { Workload::ListAppend }
-    }
-}
-
-impl History {
-    /// The transactions, for [`transactions::check`](crate::transactions::check). Keys and values other than small
-    /// integers get numbers. The times are positions in the file: [`History::place`] names them.
-    ///
-    /// # Errors
-    ///
-    /// At the first event that does not fit the workload, or that writes a value to a key for the second time.
-    pub fn transactions(&self, workload: Workload) -> Result<Vec<Transaction>, ParseError> {
-        transactions(&self.calls(), workload, None, &Legend::new(self)).map_err(|bad| self.error(bad))
-    }
-}
 
 /// A read of the `initial` value is a read of a register that was not written.
 pub(super) fn transactions<'h>(
     calls: &[Call<'h>],
-    workload: Workload,
+    model: Model,
     initial: Option<&Value>,
     legend: &Legend<'h>,
 ) -> Result<Vec<Transaction>, BadEvent> {
@@ -52,8 +26,8 @@ pub(super) fn transactions<'h>(
             Outcome::Failed { .. } => (call.input, Status::Aborted),
             Outcome::Unknown => (call.input, Status::Unknown),
         };
-        let workload = call.field("model").and_then(Value::name).and_then(Model::named).map_or(workload, Workload::of);
-        let reader = Reader { workload, initial, legend, has_scans, has_results: call.ok().is_some() };
+        let model = call.model().unwrap_or(model);
+        let reader = Reader { model, initial, legend, has_scans, has_results: call.ok().is_some() };
         let accesses = reader.accesses(steps)?;
 
         // Apart from its results, a completion must repeat its invocation.
@@ -63,8 +37,9 @@ pub(super) fn transactions<'h>(
         }
 
         // A read identifies its writer by the value, so values must be unique for each key.
-        for access in accesses.iter().filter(|_| status != Status::Aborted) {
-            if let Access::Append { key, value } | Access::Write { key, value } = *access
+        for access in &accesses {
+            if status != Status::Aborted
+                && let Access::Append { key, value } | Access::Write { key, value } = *access
                 && let Some(first) = writers.insert((key, value), call.ok().unwrap_or(call.pair.invoked))
             {
                 let (write, first) = (legend.restored(&format!("{value} to key {key}")), legend.history.place(first));
@@ -80,7 +55,7 @@ pub(super) fn transactions<'h>(
 
 /// Reads the micro-operations of one transaction.
 struct Reader<'a, 'h> {
-    workload: Workload,
+    model: Model,
     initial: Option<&'a Value>,
     legend: &'a Legend<'h>,
     /// Whether the history has scans, which need the order of the keys.
@@ -98,28 +73,32 @@ impl<'h> Reader<'_, 'h> {
         let (f, key, value) = micro_op(step)?;
         let found = self.has_results.then_some(value);
         let is_initial = value.is_nil() || Some(value) == self.initial;
-        Ok(match (f, self.workload) {
-            ("append", Workload::ListAppend) => Access::Append { key: self.key(key)?, value: self.legend.code(value) },
-            ("r" | "read", Workload::ListAppend) => {
-                Access::List { key: self.key(key)?, found: found.map(|list| self.list(list)).transpose()? }
+        Ok(match (f, self.model) {
+            ("append", Model::ListAppend) => Access::Append { key: self.key(key)?, value: self.legend.code(value) },
+            ("r" | "read", Model::ListAppend) => {
+                let key = self.key(key)?;
+                let found = found.map(|list| self.list(list)).transpose()?;
+                Access::List { key, found }
             }
-            ("scan", Workload::ListAppend) => {
+            ("scan", Model::ListAppend) => {
                 let [from, to] = key.pair().ok_or_else(|| key.is_not("a range of keys such as `[3 5]`"))?;
                 let found = found.map(|pairs| self.lists(pairs)).transpose()?;
                 Access::Scan { from: self.key(from)?, to: self.key(to)?, found }
             }
-            ("w" | "write", Workload::RwRegister) if is_initial => {
+            ("w" | "write", Model::RwRegister) if is_initial => {
                 return Err(step.is_not("a write of a new value, and not of the initial one"));
             }
-            ("w" | "write", Workload::RwRegister) => {
-                Access::Write { key: self.key(key)?, value: self.legend.code(value) }
-            }
-            ("r" | "read", Workload::RwRegister) => {
-                let found = found.map(|value| (!is_initial).then(|| self.legend.code(value)));
+            ("w" | "write", Model::RwRegister) => Access::Write { key: self.key(key)?, value: self.legend.code(value) },
+            ("r" | "read", Model::RwRegister) => {
+                let found = match found {
+                    Some(_) if is_initial => Some(None),
+                    Some(value) => Some(Some(self.legend.code(value))),
+                    None => None,
+                };
                 Access::Read { key: self.key(key)?, found }
             }
-            (_, Workload::ListAppend) => return Err(step.is_not("`[:append key value]` or `[:r key list]`")),
-            (_, Workload::RwRegister) => return Err(step.is_not("`[:w key value]` or `[:r key value]`")),
+            (_, Model::RwRegister) => return Err(step.is_not("`[:w key value]` or `[:r key value]`")),
+            _ => return Err(step.is_not("`[:append key value]` or `[:r key list]`")),
         })
     }
 
@@ -155,20 +134,20 @@ pub(super) struct Wanted {
 }
 
 /// The other levels of Elle's `consistency_model.clj`, each with its name in Adya's thesis if it has one.
-const BETWEEN: [(&str, &str, Isolation, Isolation); 11] = {
+const BETWEEN: [(&str, Option<&str>, Isolation, Isolation); 11] = {
     use Isolation::*;
     [
-        ("cursor-stability", "PL-CS", ReadCommitted, RepeatableRead),
-        ("monotonic-view", "PL-2L", ReadCommitted, SnapshotIsolation),
-        ("monotonic-snapshot-read", "PL-MSR", ReadCommitted, SnapshotIsolation),
-        ("consistent-view", "PL-2+", MonotonicAtomicView, SnapshotIsolation),
-        ("forward-consistent-view", "PL-FCV", MonotonicAtomicView, SnapshotIsolation),
-        ("update-serializable", "PL-3U", MonotonicAtomicView, Serializable),
-        ("read-atomic", "", MonotonicAtomicView, SnapshotIsolation),
-        ("update-atomic", "", MonotonicAtomicView, SnapshotIsolation),
-        ("causal-cerone", "", MonotonicAtomicView, SnapshotIsolation),
-        ("parallel-snapshot-isolation", "", MonotonicAtomicView, SnapshotIsolation),
-        ("prefix", "", MonotonicAtomicView, SnapshotIsolation),
+        ("cursor-stability", Some("PL-CS"), ReadCommitted, RepeatableRead),
+        ("monotonic-view", Some("PL-2L"), ReadCommitted, SnapshotIsolation),
+        ("monotonic-snapshot-read", Some("PL-MSR"), ReadCommitted, SnapshotIsolation),
+        ("consistent-view", Some("PL-2+"), MonotonicAtomicView, SnapshotIsolation),
+        ("forward-consistent-view", Some("PL-FCV"), MonotonicAtomicView, SnapshotIsolation),
+        ("update-serializable", Some("PL-3U"), MonotonicAtomicView, Serializable),
+        ("read-atomic", None, MonotonicAtomicView, SnapshotIsolation),
+        ("update-atomic", None, MonotonicAtomicView, SnapshotIsolation),
+        ("causal-cerone", None, MonotonicAtomicView, SnapshotIsolation),
+        ("parallel-snapshot-isolation", None, MonotonicAtomicView, SnapshotIsolation),
+        ("prefix", None, MonotonicAtomicView, SnapshotIsolation),
     ]
 };
 
@@ -178,8 +157,9 @@ impl Wanted {
             return Ok(level.into());
         }
         let bare = name.trim_start_matches(':');
-        let is_it = |known: &str| !known.is_empty() && known.eq_ignore_ascii_case(bare);
-        let Some((name, _, weaker, stronger)) = BETWEEN.into_iter().find(|(name, adya, ..)| is_it(name) || is_it(adya))
+        let is_it = |known: &str| known.eq_ignore_ascii_case(bare);
+        let Some((name, _, weaker, stronger)) =
+            BETWEEN.into_iter().find(|(name, adya, ..)| is_it(name) || adya.is_some_and(is_it))
         else {
             let plain = Level::all().filter(|level| level.order == Order::Any).map(Level::name);
             let help = format!(

@@ -21,7 +21,7 @@ pub fn renumbered(lines: &[Line]) -> Vec<Line> {
     sort::by_key(&mut order, |op| lines[*op].invoked_ns);
     for op in order {
         let line = &lines[op];
-        let client = clients.binary_search(&&*line.node).unwrap_or(0);
+        let client = clients.binary_search(&&*line.node).expect("each node is a client");
         let idle = idle.entry((client, line.process)).or_default();
         let process = match idle.iter().position(|(_, from)| *from <= line.invoked_ns) {
             Some(place) => idle.remove(place).0,
@@ -62,7 +62,9 @@ pub(super) fn order(lines: &[Line]) -> Vec<(usize, bool)> {
     for (_, is_end, op) in events {
         if !is_end {
             // But the last operation of the same process has ended before, if at the same time.
-            order.extend(open.insert(lines[op].process, op).map(|last| (last, true)));
+            if let Some(last) = open.insert(lines[op].process, op) {
+                order.push((last, true));
+            }
             order.push((op, false));
         } else if open.get(&lines[op].process) == Some(&op) {
             open.remove(&lines[op].process);
@@ -81,25 +83,24 @@ fn event(line: &Line, index: usize, is_end: bool) -> String {
         (true, _) => ("info", line.ended_ns),
     };
     let is_ok = is_end && line.outcome == Some(Ended::Ok);
-    let output = line.output.as_deref().filter(|_| is_ok);
     let value = if is_ok { &line.result } else { &line.argument };
     let quoted = |text: &str| Value::from(text).to_string();
-    let fields = [
-        ("index", Some(index.to_string())),
-        ("time", at.map(|at| at.to_string())),
-        ("type", Some(keyword(what))),
-        ("process", Some(line.process.to_string())),
-        ("f", Some(keyword(&line.kind))),
-        ("key", line.key.as_ref().map(edn_of)),
-        ("value", Some(transaction(value).unwrap_or_else(|| edn_of(value)))),
-        ("model", line.model.as_deref().filter(|_| !is_end).map(keyword)),
-        ("level", line.level.as_deref().filter(|_| !is_end).map(keyword)),
-        ("node", Some(quoted(&line.node))),
-        ("input", (!is_end).then(|| quoted(&line.input))),
-        ("output", output.map(quoted)),
-    ];
-    let fields: Vec<String> =
-        fields.into_iter().filter_map(|(name, value)| Some(format!(":{name} {}", value?))).collect();
+    let mut fields = vec![("index", index.to_string())];
+    fields.extend(at.map(|at| ("time", at.to_string())));
+    fields.extend([("type", keyword(what)), ("process", line.process.to_string()), ("f", keyword(&line.kind))]);
+    fields.extend(line.key.as_ref().map(|key| ("key", edn_of(key))));
+    fields.push(("value", transaction(value).unwrap_or_else(|| edn_of(value))));
+    if !is_end {
+        fields.extend(line.model.as_deref().map(|model| ("model", keyword(model))));
+        fields.extend(line.level.as_deref().map(|level| ("level", keyword(level))));
+    }
+    fields.push(("node", quoted(&line.node)));
+    if !is_end {
+        fields.push(("input", quoted(&line.input)));
+    } else if is_ok && let Some(output) = &line.output {
+        fields.push(("output", quoted(output)));
+    }
+    let fields: Vec<String> = fields.iter().map(|(name, value)| format!(":{name} {value}")).collect();
     format!("{{{}}}\n", fields.join(", "))
 }
 
@@ -124,13 +125,12 @@ fn transaction(value: &Value) -> Option<String> {
 
 /// A value as EDN.
 fn edn_of(value: &Value) -> String {
-    let joined = |items: Vec<String>, with: &str| items.join(with);
     match value {
         Value::Null => "nil".to_owned(),
-        Value::Array(items) => format!("[{}]", joined(items.iter().map(edn_of).collect(), " ")),
+        Value::Array(items) => format!("[{}]", items.iter().map(edn_of).collect::<Vec<_>>().join(" ")),
         Value::Object(fields) => {
             let fields = fields.iter().map(|(name, value)| format!("{} {}", keyword(name), edn_of(value)));
-            format!("{{{}}}", joined(fields.collect(), ", "))
+            format!("{{{}}}", fields.collect::<Vec<_>>().join(", "))
         }
         // Strings and numbers are as in JSON.
         other => other.to_string(),

@@ -40,7 +40,7 @@ pub(super) struct IllegalPrefix {
     pub steps: u64,
 }
 
-/// The earliest illegal prefix of the operations of a part, which as a `whole`, which ends at `until`, are illegal by
+/// Finds the earliest illegal prefix of a part. `whole` is its prefix up to `until`, whose search has ended in
 /// `dead_end`.
 pub(super) fn earliest(
     history: &dyn DynHistory,
@@ -114,8 +114,9 @@ fn extend(history: &dyn DynHistory, entries: &[Entry], order: &mut Vec<u32>) {
     loop {
         let left = || entries.iter().enumerate().filter(|(number, entry)| entry.at.is_some() && !is_placed[*number]);
         let Some(first) = left().filter_map(|(_, entry)| entry.at).min() else { return };
-        let next = left().find(|(_, entry)| entry.invoked <= first && execution.apply(entry));
-        let Some((number, _)) = next else { return };
+        let next = left().find(|(_, entry)| entry.invoked <= first && execution.allows(&[entry]));
+        let Some((number, entry)) = next else { return };
+        execution.apply(entry);
         is_placed[number] = true;
         order.push(number as u32);
     }

@@ -7,7 +7,7 @@
 use super::cut::IllegalPrefix;
 use super::partition::{self, Entry, Part};
 use super::typed::{DynHistory, KeyId};
-use super::{Operation, Outcome, missed};
+use super::{Operation, missed};
 use crate::sort;
 use crate::violation::{Explanation, Invocation, Missed, Printer, Step};
 
@@ -117,23 +117,26 @@ pub(super) fn examine(history: &dyn DynHistory, part: &Part, prefix: &IllegalPre
         .keys
         .iter()
         .enumerate()
-        .filter(|(place, _)| !narrows || conflict.has(*place))
+        .filter(|(place, _)| !narrows || conflict.contains(*place))
         .map(|(_, key)| *key)
         .collect();
 
     let hidden = order.iter().filter(|entry| is_of_interest(entry)).count().saturating_sub(MAX_OPERATIONS);
     let mut execution = history.execution();
-    let mut before = (hidden == 0).then(|| shorten(&execution.state()));
+    let mut before = shorten(&execution.state());
     let (mut placed, mut seen) = (Vec::new(), 0);
     for entry in &order {
         assert!(execution.apply(entry), "the search took this step");
-        seen += usize::from(is_of_interest(entry));
-        let is_shown = is_of_interest(entry) && seen > hidden;
-        let shown = is_shown.then(|| shorten(&execution.state()));
-        placed.push(Placed { index: entry.index, is_pending: entry.at.is_none(), state: shown });
-        if before.is_none() && seen == hidden {
-            before = Some(shorten(&execution.state()));
+        let mut state = None;
+        if is_of_interest(entry) {
+            seen += 1;
+            if seen == hidden {
+                before = shorten(&execution.state());
+            } else if seen > hidden {
+                state = Some(shorten(&execution.state()));
+            }
         }
+        placed.push(Placed { index: entry.index, is_pending: entry.at.is_none(), state });
     }
     // If any unplaced operation blocks another, the first to complete does.
     let first = left
@@ -161,7 +164,7 @@ pub(super) fn examine(history: &dyn DynHistory, part: &Part, prefix: &IllegalPre
         exact: prefix.exact,
         placed,
         hidden,
-        before: before.unwrap_or_default(),
+        before,
         state: execution.state(),
         unplaced: left.iter().map(|entry| Unplaced { index: entry.index, reason: reason(entry) }).collect(),
         needs: left.iter().map(needs).collect(),
@@ -189,10 +192,7 @@ impl Illegal {
     fn data(&self, history: &dyn DynHistory, client: &dyn Fn(u32) -> String) -> Explanation {
         let step = |index: usize, is_pending: bool| {
             let Operation { process, invoked, outcome, .. } = history.timing(index);
-            let ended_ns = match outcome {
-                Outcome::Ok { at, .. } if !is_pending => Some(at),
-                _ => None,
-            };
+            let ended_ns = if is_pending { None } else { outcome.ok_at() };
             let (input, whole) = (history.describe(index, false), history.describe(index, ended_ns.is_some()));
             let output = whole.strip_prefix(&input).and_then(|rest| rest.strip_prefix(" -> ")).map(shorten);
             let (invoked_ns, input) = (invoked, shorten(&input));
@@ -283,9 +283,6 @@ fn narrate(data: &Explanation, time: &dyn Fn(u64) -> String) -> String {
 
 /// Shortens a long text in the middle, because growing values differ at their end.
 fn shorten(text: &str) -> String {
-    if text.len() <= SHOWN_CHARS {
-        return text.to_string();
-    }
     let chars: Vec<char> = text.chars().collect();
     if chars.len() <= SHOWN_CHARS {
         return text.to_string();

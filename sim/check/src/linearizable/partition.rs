@@ -6,8 +6,8 @@
 
 use std::ops::Range;
 
+use super::Keys;
 use super::typed::{DynHistory, KeyId};
-use super::{Keys, Outcome};
 use crate::sort;
 
 /// Operations that must be checked together.
@@ -49,13 +49,11 @@ impl KeySet {
         KeySet(places.into_iter().fold(0, |bits, place| bits | 1 << (place % 64)))
     }
 
-    /// The keys of both.
-    pub(crate) fn with(self, other: KeySet) -> KeySet {
+    pub(crate) fn union(self, other: KeySet) -> KeySet {
         KeySet(self.0 | other.0)
     }
 
-    /// The intersection.
-    pub(crate) fn and(self, other: KeySet) -> KeySet {
+    pub(crate) fn intersection(self, other: KeySet) -> KeySet {
         KeySet(self.0 & other.0)
     }
 
@@ -76,7 +74,7 @@ impl KeySet {
     }
 
     /// Whether the set contains the key with this index.
-    pub(crate) fn has(self, place: usize) -> bool {
+    pub(crate) fn contains(self, place: usize) -> bool {
         self.0 >> (place % 64) & 1 == 1
     }
 }
@@ -124,7 +122,7 @@ pub(super) fn partition(history: &dyn DynHistory) -> Vec<Part> {
         let keys = KeySet::of([part.keys.len()]);
         places.push((number, part.keys.len()));
         part.keys.push(group[0].0);
-        part.entries.extend(group.iter().filter_map(|&(_, index)| Some(entry(history, index?, keys))));
+        part.entries.extend(group.iter().filter_map(|(_, index)| *index).map(|index| entry(history, index, keys)));
     }
     for (range, index) in ranges {
         let keys = KeySet::of(places[range.clone()].iter().map(|(_, place)| *place));
@@ -142,8 +140,7 @@ pub(super) fn partition(history: &dyn DynHistory) -> Vec<Part> {
 
 fn entry(history: &dyn DynHistory, index: usize, keys: KeySet) -> Entry {
     let timing = history.timing(index);
-    let at = if let Outcome::Ok { at, .. } = timing.outcome { Some(at) } else { None };
-    Entry { index, rank: index as u32, projection: None, invoked: timing.invoked, at, keys }
+    Entry { index, rank: index as u32, projection: None, invoked: timing.invoked, at: timing.outcome.ok_at(), keys }
 }
 
 #[cfg(test)]

@@ -56,6 +56,9 @@ const CACHE_WORDS: u64 = 1 << 21;
 /// The number of list nodes that lookahead visits in the time of a step.
 const NODES_PER_STEP: u64 = 128;
 
+/// The stack index that stands for no cycle. It is above all others, so it never is the lowest.
+const NO_CYCLE: usize = usize::MAX;
+
 /// The conclusion of a search.
 pub(crate) enum Conclusion {
     /// There is a linearization.
@@ -162,7 +165,7 @@ impl<'a> Search<'a> {
             placed_completed: 0,
             stack: Vec::new(),
             conflict: KeySet::default(),
-            cycles_to: usize::MAX,
+            cycles_to: NO_CYCLE,
             steps: 0,
             stuck_at: 0,
             longest: Vec::new(),
@@ -185,7 +188,10 @@ impl<'a> Search<'a> {
                     if self.steps == self.long_search_steps() && self.states.space.is_impossible() {
                         return Conclusion::Illegal(self.dead_end(KeySet::ALL));
                     }
-                    self.successor(number).map_or(Attempt::Rejected, |to| self.place(number, to))
+                    match self.successor(number) {
+                        Some(to) => self.place(number, to),
+                        None => Attempt::Rejected,
+                    }
                 }
             };
             cursor = match attempt {
@@ -248,7 +254,7 @@ impl<'a> Search<'a> {
         match self.visited.insert(&self.placed, to) {
             Ok(new) => {
                 let conflict = std::mem::take(&mut self.conflict);
-                let cycles_to = std::mem::replace(&mut self.cycles_to, usize::MAX);
+                let cycles_to = std::mem::replace(&mut self.cycles_to, NO_CYCLE);
                 self.conflicts.push(None);
                 self.stack.push(Frame { number, from, is_forced, to: new, conflict, cycles_to });
                 self.timeline.lift(number);
@@ -263,7 +269,7 @@ impl<'a> Search<'a> {
                     self.cycles_to = self.cycles_to.min(index.expect("the configuration is on the stack"));
                     return Attempt::Rejected;
                 };
-                if learn(&mut self.conflict, conflict, entry, is_forced) { Attempt::Refuted } else { Attempt::Rejected }
+                learn(&mut self.conflict, conflict, entry, is_forced)
             }
         }
     }
@@ -273,7 +279,7 @@ impl<'a> Search<'a> {
         if self.keys > 1 {
             let Search { entries, state, conflict, has_multi_key, .. } = *self;
             let keys = self.timeline.conflict(entries, &mut self.states, state, conflict, has_multi_key);
-            self.conflict = conflict.with(keys);
+            self.conflict = conflict.union(keys);
         }
     }
 
@@ -298,9 +304,9 @@ impl<'a> Search<'a> {
             // The conflict is not certain while a cycle leads further down the stack.
             let is_certain = self.cycles_to >= self.stack.len();
             self.conflicts[frame.to as usize] = Some(if is_certain { self.conflict } else { KeySet::ALL });
-            self.cycles_to = frame.cycles_to.min(if is_certain { usize::MAX } else { self.cycles_to });
+            self.cycles_to = frame.cycles_to.min(if is_certain { NO_CYCLE } else { self.cycles_to });
             let known = std::mem::replace(&mut self.conflict, frame.conflict);
-            if !learn(&mut self.conflict, known, entry, frame.is_forced) {
+            if let Attempt::Rejected = learn(&mut self.conflict, known, entry, frame.is_forced) {
                 return Some(frame.number);
             }
         }
@@ -357,10 +363,13 @@ impl Symmetry {
     }
 }
 
-/// Adds the conflict of a failed alternative to `conflict`. Returns `true` if the remaining alternatives need not be
-/// tried.
-fn learn(conflict: &mut KeySet, known: KeySet, entry: &Entry, is_forced: bool) -> bool {
-    let is_decided = is_forced || !known.intersects(entry.keys);
-    *conflict = if is_decided { known } else { conflict.with(known).with(entry.keys) };
-    is_decided
+/// Adds the conflict of a failed alternative to `conflict`, and tells whether the other alternatives must be tried.
+fn learn(conflict: &mut KeySet, known: KeySet, entry: &Entry, is_forced: bool) -> Attempt {
+    if is_forced || !known.intersects(entry.keys) {
+        *conflict = known;
+        Attempt::Refuted
+    } else {
+        *conflict = conflict.union(known).union(entry.keys);
+        Attempt::Rejected
+    }
 }

@@ -63,9 +63,12 @@ impl<'a, S: Space + ?Sized> States<'a, S> {
             return known;
         }
         self.load(from, from);
-        let to = match self.classes[number as usize].is_read_only {
-            true => self.space.is_legal(from, number as usize).then_some(from),
-            false => self.space.advance(from, number as usize).then(|| self.id((from, number))),
+        let to = if self.classes[number as usize].is_read_only {
+            self.space.is_legal(from, number as usize).then_some(from)
+        } else if self.space.advance(from, number as usize) {
+            Some(self.intern_candidate((from, number)))
+        } else {
+            None
         };
         self.steps.insert(edge, to);
         to
@@ -102,15 +105,16 @@ impl<'a, S: Space + ?Sized> States<'a, S> {
             self.work += record.words;
             // Only the end of a long path stays in the cache.
             while self.kept > 2 * self.capacity && first < place {
-                self.drop(path[first]);
+                self.evict_one(path[first]);
                 first += 1;
             }
         }
     }
 
-    fn drop(&mut self, id: StateId) {
+    fn evict_one(&mut self, id: StateId) {
         let record = &mut self.records[id as usize];
-        if std::mem::take(&mut record.is_stored) {
+        if record.is_stored {
+            record.is_stored = false;
             self.space.evict(id);
             self.kept -= record.words;
         }
@@ -123,7 +127,7 @@ impl<'a, S: Space + ?Sized> States<'a, S> {
             for id in 1..self.records.len() {
                 // The table already uses the lower half of the hash.
                 if !(self.records[id].hash >> 32).is_multiple_of(self.stride) {
-                    self.drop(id as StateId);
+                    self.evict_one(id as StateId);
                 }
             }
             self.work += self.records.len() as u64;
@@ -135,7 +139,7 @@ impl<'a, S: Space + ?Sized> States<'a, S> {
     }
 
     /// The number of the candidate of the space, which is stored if it is new.
-    fn id(&mut self, from: (StateId, u32)) -> StateId {
+    fn intern_candidate(&mut self, from: (StateId, u32)) -> StateId {
         let (hash, words) = self.space.measure();
         self.work += words;
         let mut slot = self.slot(hash);

@@ -228,7 +228,7 @@ impl Timeline {
     ) -> KeySet {
         let next = &entries[(self.first_completion_node() - self.operations) as usize];
         if !next.keys.is_multi_key() {
-            conflict = conflict.with(next.keys);
+            conflict = conflict.union(next.keys);
         }
         // A single-key operation was ruled out by its key. A multi-key operation that touches the conflict adds the
         // keys that rule it out. Those keys may touch further operations, so the loop runs to a fixed point.
@@ -243,20 +243,20 @@ impl Timeline {
                     let is_read = states.classes[number as usize].is_read;
                     let conflicting_keys = match (is_read, entry.at) {
                         (true, Some(_)) if states.step(state, number).is_none() => {
-                            states.load(state, state).conflicting_keys(state, number as usize).and(entry.keys)
+                            states.load(state, state).conflicting_keys(state, number as usize).intersection(entry.keys)
                         }
                         // The conflict already includes the result of this alternative.
                         (true, _) => conflict,
                         _ => entry.keys,
                     };
                     conflict = if conflicting_keys == KeySet::default() {
-                        conflict.with(entry.keys)
+                        conflict.union(entry.keys)
                     } else if !is_read {
-                        conflict.with(conflicting_keys)
+                        conflict.union(conflicting_keys)
                     } else if conflicting_keys.intersects(conflict) {
                         conflict
                     } else {
-                        conflict.with(conflicting_keys.first())
+                        conflict.union(conflicting_keys.first())
                     };
                 }
                 cursor = self.after(cursor);

@@ -100,7 +100,8 @@ impl Lookahead for Counter {
         let (mut least, mut most) = (i128::from(*state), i128::from(*state));
         for other in others {
             if let CounterOp::Add { by } | CounterOp::FetchAdd { by } = other {
-                *if *by < 0 { &mut least } else { &mut most } += i128::from(*by);
+                least += i128::from(*by).min(0);
+                most += i128::from(*by).max(0);
             }
         }
         // A counter that may wrap around can reach any value.

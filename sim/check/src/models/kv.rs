@@ -98,11 +98,7 @@ impl Model for Kv {
     }
 }
 
-fn search(task: &Task<'_, Kv>) -> (u64, Conclusion) {
-    task.search(&Texts::new(task, Some(""), act))
-}
-
-fn search_map(task: &Task<'_, KvMap>) -> (u64, Conclusion) {
+fn search<M: Model<Op = KvOp, Ret = KvRet, Key = String>>(task: &Task<'_, M>) -> (u64, Conclusion) {
     task.search(&Texts::new(task, Some(""), act))
 }
 
@@ -132,8 +128,7 @@ impl Model for KvMap {
     type State = MapState;
     type Key = String;
     const NAME: &'static str = "kv-map";
-    const HINTS: Hints<KvMap> =
-        Hints { is_partitioned: false, search: search_map, ..Hints::NONE.precondition(precondition) };
+    const HINTS: Hints<KvMap> = Hints { is_partitioned: false, search, ..Hints::NONE.precondition(precondition) };
 
     fn keys(op: &KvOp, ret: Option<&KvRet>) -> Keys<String> {
         Kv::keys(op, ret)

@@ -194,7 +194,11 @@ impl ListObject {
                 found_by[adds as usize].push(number as u32);
                 if let ListOp::Append { .. } = calls[adds as usize].op {
                     let after: &mut Vec<u32> = &mut after[adds as usize];
-                    after.extend(appended.filter(|before| after.last() != Some(before)));
+                    if let Some(before) = appended
+                        && after.last() != Some(&before)
+                    {
+                        after.push(before);
+                    }
                     appended = Some(adds);
                 }
             }
@@ -298,23 +302,19 @@ impl Object for ListObject {
         others: impl Iterator<Item = usize> + Clone,
     ) -> bool {
         let Step::Read(Some(found)) = &self.steps[read] else { return true };
-        let mut rest = found.iter();
+        let is_inserted = |value: &Added| matches!(self.steps.get(*value as usize), Some(Step::Insert(..)));
+        let mut rest = &found[..];
         for (place, value) in state.iter().enumerate() {
-            match rest.clone().position(|other| other == value) {
-                // Appended values come behind all others.
-                Some(between) => {
-                    let is_inserted = |value: &Added| matches!(self.steps.get(*value as usize), Some(Step::Insert(..)));
-                    if !rest.by_ref().take(between).all(is_inserted) {
-                        return false;
-                    }
-                    rest.next();
-                }
-                None => {
-                    let above = &state[place..];
-                    let is_needed = above.iter().any(|value| found.contains(value));
-                    return !is_needed && self.may_pop(others, above);
-                }
+            let Some(between) = rest.iter().position(|other| other == value) else {
+                let above = &state[place..];
+                let is_needed = above.iter().any(|value| found.contains(value));
+                return !is_needed && self.may_pop(others, above);
+            };
+            // Appended values come behind all others.
+            if !rest[..between].iter().all(is_inserted) {
+                return false;
             }
+            rest = &rest[between + 1..];
         }
         true
     }

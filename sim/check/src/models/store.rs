@@ -162,10 +162,7 @@ impl Model for Store {
             None | Some(StoreRet::Done) => call,
             Some(StoreRet::Value(value)) => format!("{call} -> {}", shown(value.as_deref())),
             Some(StoreRet::Swapped(yes) | StoreRet::Deleted(yes)) => format!("{call} -> {yes}"),
-            Some(StoreRet::Pairs(pairs)) => {
-                let pairs: Vec<String> = pairs.iter().map(|(key, value)| format!("{key}: {value:?}")).collect();
-                format!("{call} -> {{{}}}", pairs.join(", "))
-            }
+            Some(StoreRet::Pairs(pairs)) => format!("{call} -> {}", shown_pairs(pairs)),
         }
     }
 
@@ -193,17 +190,12 @@ fn precondition(op: &StoreOp, ret: &StoreRet) -> Option<String> {
         | (StoreOp::Delete { key }, StoreRet::Deleted(false)) => format!("{key} would have to be absent"),
         (StoreOp::Cas { key, expected: None, .. }, StoreRet::Swapped(false))
         | (StoreOp::Delete { key }, StoreRet::Deleted(true)) => format!("{key} would have to be present"),
-        (StoreOp::Scan { from, to, limit }, StoreRet::Pairs(pairs)) => {
-            let pairs_shown: Vec<String> = pairs.iter().map(|(key, value)| format!("{key}: {value:?}")).collect();
-            match (pairs.last(), is_truncated(pairs, *limit)) {
-                (Some((last, _)), true) => {
-                    format!("the range from {from} through {last} would have to be {{{}}}", pairs_shown.join(", "))
-                }
-                (None, true) => return None,
-                (_, false) => {
-                    format!("the range from {from} to before {to} would have to be {{{}}}", pairs_shown.join(", "))
-                }
-            }
+        (StoreOp::Scan { from, limit, .. }, StoreRet::Pairs(pairs)) if is_truncated(pairs, *limit) => {
+            let (last, _) = pairs.last()?;
+            format!("the range from {from} through {last} would have to be {}", shown_pairs(pairs))
+        }
+        (StoreOp::Scan { from, to, .. }, StoreRet::Pairs(pairs)) => {
+            format!("the range from {from} to before {to} would have to be {}", shown_pairs(pairs))
         }
         _ => return None,
     })
@@ -246,6 +238,11 @@ fn is_sound(op: &StoreOp, pairs: &[(String, String)]) -> bool {
 /// Whether a scan reached its limit, so that more keys may exist.
 fn is_truncated(pairs: &[(String, String)], limit: usize) -> bool {
     pairs.len() >= limit
+}
+
+fn shown_pairs(pairs: &[(String, String)]) -> String {
+    let pairs: Vec<String> = pairs.iter().map(|(key, value)| format!("{key}: {value:?}")).collect();
+    format!("{{{}}}", pairs.join(", "))
 }
 
 fn shown(value: Option<&str>) -> String {

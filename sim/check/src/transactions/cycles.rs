@@ -43,10 +43,10 @@ impl Form {
     fn walks(self, order: Order) -> Walks {
         let mut kinds = Kinds::of(self.kinds);
         if order >= Order::Session {
-            kinds = kinds.and(Kind::Session);
+            kinds = kinds.with(Kind::Session);
         }
         if order >= Order::RealTime {
-            kinds = kinds.and(Kind::RealTime);
+            kinds = kinds.with(Kind::RealTime);
         }
         Walks { kinds, adjacent: self.adjacent }
     }
@@ -54,12 +54,16 @@ impl Form {
 
 /// The walks whose cycles a level forbids. Monotonic atomic view forbids those of read committed.
 pub(super) fn walks(level: Level) -> Walks {
-    FORMS.into_iter().find(|form| form.level == level.isolation).unwrap_or(FORMS[1]).walks(level.order)
+    let isolation = match level.isolation {
+        Isolation::MonotonicAtomicView => Isolation::ReadCommitted,
+        other => other,
+    };
+    FORMS.into_iter().find(|form| form.level == isolation).expect("each other level has a form").walks(level.order)
 }
 
 /// Finds a forbidden cycle for each violated level.
 pub(super) fn find(index: &Index, graph: &Graph, budget: u64) -> Vec<Found> {
-    let widest = FORMS[4].walks(Order::RealTime);
+    let widest = walks(Isolation::Serializable.with(Order::RealTime));
     let suspects = Components::find(graph, widest, &|_| true);
     if suspects.count == 0 {
         return Vec::new();
@@ -85,7 +89,7 @@ fn shortest(index: &Index, graph: &Graph, walks: Walks, components: &Components,
         Search { graph, walks, components, steps: 0, before: vec![None; 2 * graph.nodes()], reached: Vec::new() };
     let mut best: Option<Vec<Step>> = None;
     for node in (0..index.history.len() as Node).filter(|node| components.has(*node)) {
-        for start in [(node, false), (node, true)].into_iter().filter(|start| components.of(*start) > 0) {
+        for start in [(node, false), (node, true)].into_iter().filter(|start| components.of(*start).is_some()) {
             let cycle = search.from(start);
             if best.as_ref().is_none_or(|best| cycle.len() < best.len()) {
                 best = Some(cycle);

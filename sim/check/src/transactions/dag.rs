@@ -39,7 +39,9 @@ impl Dag {
         let len = successors.len();
         let mut predecessors = vec![Vec::new(); len];
         for (from, edges) in (0..).zip(&successors) {
-            edges.iter().for_each(|(to, _)| predecessors[*to as usize].push(from));
+            for (to, _) in edges {
+                predecessors[*to as usize].push(from);
+            }
         }
         let mut waiting: Vec<usize> = predecessors.iter().map(Vec::len).collect();
         let ranked = |vertex| Reverse((rank(vertex), vertex));
@@ -50,7 +52,9 @@ impl Dag {
             positions[vertex as usize] = position;
             for (to, _) in &successors[vertex as usize] {
                 waiting[*to as usize] -= 1;
-                ready.extend((waiting[*to as usize] == 0).then(|| ranked(*to)));
+                if waiting[*to as usize] == 0 {
+                    ready.push(ranked(*to));
+                }
             }
         }
         Dag { successors, predecessors, positions, added: Vec::new(), is_reached: vec![false; len], steps: 0 }

@@ -2,7 +2,7 @@
 
 use super::graph::{Edges, Graph, Kind, Node};
 use super::index::{Index, KeyId, Read};
-use super::{Access, Status, Value};
+use super::{Access, Status, Transaction, Value};
 
 /// The dependencies between the committed transactions of a history (Adya 1999, section 3.1; Elle, section 4), and
 /// their orders by process and in real time.
@@ -29,12 +29,11 @@ fn lists(index: &Index, edges: &mut Edges) {
                     late.push((key, node));
                 }
             }
-            index.each_list(access, |Read { key, list, is_missing }| {
+            for Read { key, list, is_missing } in index.lists(access) {
                 if index.has_duplicate[key as usize] || !index.is_in_order(key, list) {
-                    return;
+                    continue;
                 }
-                let writer = list.last().and_then(|value| index.write(key, *value)).map(|write| write.by);
-                if let Some(by) = writer.filter(|by| index.is_committed(*by)) {
+                if let Some(by) = list.last().and_then(|value| index.committed_writer(key, *value)) {
                     edges.add(by, node, Kind::WriteRead);
                 }
                 let kind = if is_missing { Kind::Predicate } else { Kind::ReadWrite };
@@ -42,20 +41,19 @@ fn lists(index: &Index, edges: &mut Edges) {
                     Some(by) => edges.add(node, by, kind),
                     None => readers.push((key, (node, kind))),
                 }
-            });
+            }
         }
     }
     for (key, (list, _)) in (0..).zip(&index.orders).filter(|(key, _)| !index.has_duplicate[*key as usize]) {
-        let writers = list.iter().filter_map(|value| index.write(key, *value)).map(|write| write.by);
-        let mut last = None;
-        for by in writers.filter(|by| index.is_committed(*by)) {
-            if let Some(before) = last.replace(by) {
-                edges.add(before, by, Kind::WriteWrite);
-            }
+        let writers: Vec<Node> = list.iter().filter_map(|value| index.committed_writer(key, *value)).collect();
+        for pair in writers.windows(2) {
+            edges.add(pair[0], pair[1], Kind::WriteWrite);
         }
-        readers.extend(last.map(|last| (key, (last, Kind::WriteWrite))));
+        if let Some(&last) = writers.last() {
+            readers.push((key, (last, Kind::WriteWrite)));
+        }
     }
-    each_key(readers, late, |sources, targets| edges.add_all(sources, targets));
+    connect(readers, late, edges);
 }
 
 /// A version of a register: its key and its value.
@@ -92,15 +90,11 @@ fn registers(index: &Index, edges: &mut Edges) {
             }
         }
     }
-    each_key(readers, writers, |sources, targets| edges.add_all(sources, targets));
+    connect(readers, writers, edges);
 }
 
-/// Calls `each` with the sources and the targets of each key that has both. Targets ascend.
-fn each_key<K: Ord + Copy>(
-    mut sources: Vec<(K, (Node, Kind))>,
-    mut targets: Vec<(K, Node)>,
-    mut each: impl FnMut(&[(Node, Kind)], &[Node]),
-) {
+/// Adds an edge from each source to each target with the same key.
+fn connect<K: Ord + Copy>(mut sources: Vec<(K, (Node, Kind))>, mut targets: Vec<(K, Node)>, edges: &mut Edges) {
     sources.sort_unstable();
     sources.dedup();
     targets.sort_unstable();
@@ -114,7 +108,7 @@ fn each_key<K: Ord + Copy>(
         if !of_key.is_empty() {
             let of_key: Vec<(Node, Kind)> = of_key.iter().map(|(_, source)| *source).collect();
             let targets: Vec<Node> = targets.iter().map(|(_, node)| *node).collect();
-            each(&of_key, &targets);
+            edges.add_all(&of_key, &targets);
         }
     }
 }
@@ -141,26 +135,22 @@ fn sessions(index: &Index, edges: &mut Edges) {
 /// takes the place of an edge for each pair.
 fn real_time(index: &Index, edges: &mut Edges) {
     let mut invoked: Vec<(u64, Node)> = index.committed().map(|(node, t)| (t.invoked, node)).collect();
-    let mut ended: Vec<(u64, Node)> = index
-        .committed()
-        .filter_map(|(node, t)| match t.status {
-            Status::Committed { at } => Some((at.max(t.invoked), node)),
-            _ => None,
-        })
-        .collect();
+    let end = |(node, t): (Node, &Transaction)| t.status.committed_at().map(|at| (at.max(t.invoked), node));
+    let mut ended: Vec<(u64, Node)> = index.committed().filter_map(end).collect();
     invoked.sort_unstable();
     ended.sort_unstable();
     let (mut ended, mut last) = (ended.into_iter().peekable(), None);
     for (at, node) in invoked {
-        let mut next = None;
-        while let Some((_, before)) = ended.next_if(|(end, _)| *end < at) {
-            let here = *next.get_or_insert_with(|| edges.node());
-            edges.add(before, here, Kind::RealTime);
+        if ended.peek().is_some_and(|(end, _)| *end < at) {
+            let link = edges.node();
+            while let Some((_, before)) = ended.next_if(|(end, _)| *end < at) {
+                edges.add(before, link, Kind::RealTime);
+            }
+            if let Some(last) = last {
+                edges.add(last, link, Kind::Auxiliary);
+            }
+            last = Some(link);
         }
-        if let (Some(here), Some(last)) = (next, last) {
-            edges.add(last, here, Kind::Auxiliary);
-        }
-        last = next.or(last);
         if let Some(last) = last {
             edges.add(last, node, Kind::Auxiliary);
         }

@@ -160,42 +160,39 @@ impl Found {
     }
 
     pub(super) fn is_forbidden_by(&self, level: Level) -> bool {
-        self.id().is_forbidden_by(level)
+        self.class().is_forbidden_by(level)
     }
 
-    fn id(&self) -> Id {
-        Id(
-            self.phenomenon,
-            self.order,
-            self.is_phantom,
-            self.inferred.as_ref().map(|inferred| inferred.violates.clone()),
-        )
+    fn class(&self) -> Class {
+        let Found { phenomenon, order, is_phantom, .. } = *self;
+        Class { phenomenon, order, is_phantom, violates: self.inferred.as_ref().map(|it| it.violates.clone()) }
     }
 
     pub(super) fn explain(self, index: &Index, printer: Printer<'_>) -> Anomaly {
-        let committed = |step: &Step| match index.history[step.node as usize].status {
-            Status::Committed { at } => Some(at),
-            Status::Aborted | Status::Unknown => None,
-        };
-        let at = self.steps.iter().filter_map(committed).max().unwrap_or_default();
+        let commits = self.steps.iter().filter_map(|step| index.transaction(step.node).status.committed_at());
+        let at = commits.max().unwrap_or_default();
         let words = Explainer { index, found: &self, printer };
         let (explanation, cycle) = (words.all() + &words.inference(), words.cycle());
         let transactions = self.steps.iter().map(|step| step.node as usize).collect();
-        Anomaly { at, transactions, explanation, cycle, found: self.id() }
+        Anomaly { at, transactions, explanation, cycle, class: self.class() }
     }
 }
 
-/// The kind of an anomaly, whether it involves a phantom, and the levels for which its version order is inferred.
+/// The parts of an anomaly that decide which levels forbid it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Id(Phenomenon, Order, bool, Option<Vec<Level>>);
+struct Class {
+    phenomenon: Phenomenon,
+    order: Order,
+    is_phantom: bool,
+    /// [`Inferred::violates`], if the version order is inferred.
+    violates: Option<Vec<Level>>,
+}
 
-impl Id {
+impl Class {
     fn is_forbidden_by(&self, level: Level) -> bool {
-        match self {
-            Id(.., Some(violated)) => violated.iter().any(|violated| level.implies(*violated)),
-            Id(phenomenon, order, is_phantom, None) => {
-                level.order >= *order && phenomenon.is_forbidden_by(level.isolation, *is_phantom)
-            }
+        match &self.violates {
+            Some(violated) => violated.iter().any(|violated| level.implies(*violated)),
+            None => level.order >= self.order && self.phenomenon.is_forbidden_by(level.isolation, self.is_phantom),
         }
     }
 }
@@ -211,23 +208,23 @@ pub struct Anomaly {
     pub explanation: String,
     /// The explanation as data, for diagrams.
     pub cycle: Cycle,
-    found: Id,
+    class: Class,
 }
 
 impl Anomaly {
     /// Returns the conventional name of the anomaly, such as `G-single`, `lost-update` or `G2-item-realtime`.
     pub fn name(&self) -> String {
-        let order = match self.found.1 {
+        let order = match self.class.order {
             Order::Any => "",
             Order::Session => "-process",
             Order::RealTime => "-realtime",
         };
-        format!("{}{order}", self.found.0.name())
+        format!("{}{order}", self.class.phenomenon.name())
     }
 
     /// Returns whether the level forbids every history that contains this anomaly.
     pub fn is_forbidden_by(&self, level: Level) -> bool {
-        self.found.is_forbidden_by(level)
+        self.class.is_forbidden_by(level)
     }
 }
 
@@ -256,10 +253,8 @@ impl Explainer<'_> {
             let _ = write!(text, "\n  {}", self.plain());
             return text;
         }
-        for (n, step) in steps.iter().enumerate().take(SHOWN) {
-            let next = (n + 1) % steps.len();
-            let why = self.why(*step, steps[next].node, &format!("T{}", n + 1), &format!("T{}", next + 1));
-            let _ = write!(text, "\n  T{} comes before T{}: {why}", n + 1, next + 1);
+        for n in 0..steps.len().min(SHOWN) {
+            let _ = write!(text, "\n  T{} comes before T{}: {}", n + 1, (n + 1) % steps.len() + 1, self.why(n));
         }
         text
     }
@@ -278,18 +273,14 @@ impl Explainer<'_> {
         let steps = &self.found.steps;
         let is_cycle = steps.iter().any(|step| step.kind != Kind::Auxiliary);
         let involved = |(n, step): (usize, &Step)| {
-            let (next, transaction) = ((n + 1) % steps.len(), &self.index.history[step.node as usize]);
-            let why = || self.why(*step, steps[next].node, &format!("T{}", n + 1), &format!("T{}", next + 1));
+            let transaction = self.index.transaction(step.node);
             Involved {
                 process: transaction.process,
                 client: (self.printer.process)(transaction.process),
                 invoked_ns: transaction.invoked,
-                ended_ns: match transaction.status {
-                    Status::Committed { at } => Some(at),
-                    Status::Aborted | Status::Unknown => None,
-                },
+                ended_ns: transaction.status.committed_at(),
                 accesses: self.accesses(step.node),
-                why: is_cycle.then(why),
+                why: is_cycle.then(|| self.why(n)),
             }
         };
         let transactions = steps.iter().enumerate().take(SHOWN).map(involved).collect();
@@ -302,7 +293,7 @@ impl Explainer<'_> {
 
     /// `read 3: [1, 2], append 4 to 7`.
     fn accesses(&self, node: Node) -> String {
-        let accesses: Vec<String> = self.index.history[node as usize].accesses.iter().map(Access::to_string).collect();
+        let accesses: Vec<String> = self.index.transaction(node).accesses.iter().map(Access::to_string).collect();
         let mut accesses = accesses.join(", ");
         if let Some((cut, _)) = accesses.char_indices().nth(CHARS) {
             // A part of a number would be another number.
@@ -314,7 +305,7 @@ impl Explainer<'_> {
 
     /// `client-1, 1.2s to 1.3s: read 3: [1, 2], append 4 to 7`.
     fn transaction(&self, node: Node) -> String {
-        let (transaction, accesses) = (&self.index.history[node as usize], self.accesses(node));
+        let (transaction, accesses) = (self.index.transaction(node), self.accesses(node));
         let end = match transaction.status {
             Status::Committed { at } => format!("to {}", (self.printer.time)(at)),
             Status::Aborted => "aborted".to_owned(),
@@ -352,30 +343,29 @@ impl Explainer<'_> {
         }
     }
 
-    /// Why the transaction of `step`, called `a`, comes before `next`, called `b`.
-    fn why(&self, step: Step, next: Node, a: &str, b: &str) -> String {
-        let (first, second) = (&self.index.history[step.node as usize], &self.index.history[next as usize]);
+    /// Why the `n`-th transaction of a cycle, from 0, comes before the next one.
+    fn why(&self, n: usize) -> String {
+        let steps = &self.found.steps;
+        let after = (n + 1) % steps.len();
+        let (step, next) = (steps[n], steps[after].node);
+        let (a, b) = (format!("T{}", n + 1), format!("T{}", after + 1));
+        let (first, second) = (self.index.transaction(step.node), self.index.transaction(next));
         match step.kind {
             Kind::Session => format!("{} executed {a} first", (self.printer.process)(first.process)),
             Kind::RealTime => format!("{a} was committed before {b} began at {}", (self.printer.time)(second.invoked)),
             Kind::WriteRead => {
-                let is_by_first = |(key, value): &(Key, Value)| {
-                    first.accesses.iter().any(|access| access.written() == Some((*key, *value)))
-                };
-                let read =
-                    self.versions(next).into_iter().find_map(|(key, value)| Some((key, value?)).filter(is_by_first));
+                let mut reads = self.versions(next).into_iter().filter_map(|(key, value)| value.map(|it| (key, it)));
+                let read = reads.find(|read| first.writes().any(|write| write == *read));
                 read.map_or_else(String::new, |(key, value)| format!("{b} read {value} of key {key}, which {a} wrote"))
             }
-            Kind::ReadWrite | Kind::Predicate => self.missed(step, next, a, b),
+            Kind::ReadWrite | Kind::Predicate => self.missed(step, next, &a, &b),
             Kind::WriteWrite | Kind::Auxiliary => {
-                let keys: Vec<Key> = first.accesses.iter().filter_map(Access::written).map(|(key, _)| key).collect();
-                let mut later =
-                    second.accesses.iter().filter_map(Access::written).filter(|(key, _)| keys.contains(key));
-                let text = |(key, value)| format!("{b}'s write {value} of key {key} follows {a}'s");
-                let follows = |write: &(Key, Value)| {
-                    step.assumed.map_or_else(|| self.follows(step.node, *write), |key| key == write.0)
-                };
-                later.find(follows).map_or_else(String::new, text)
+                let mut later = second.writes().filter(|(key, _)| first.writes().any(|(other, _)| other == *key));
+                let write = later.find(|&(key, value)| match step.assumed {
+                    Some(assumed) => assumed == key,
+                    None => self.follows(step.node, (key, value)),
+                });
+                write.map_or_else(String::new, |(key, value)| format!("{b}'s write {value} of key {key} follows {a}'s"))
             }
         }
     }
@@ -383,8 +373,10 @@ impl Explainer<'_> {
     /// The versions that a transaction has read: the last value of each list or register.
     fn versions(&self, node: Node) -> Vec<(Key, Option<Value>)> {
         let mut versions = Vec::new();
-        for access in &self.index.history[node as usize].accesses {
-            self.index.each_list(access, |read| versions.push((self.index.key(read.key), read.list.last().copied())));
+        for access in &self.index.transaction(node).accesses {
+            for read in self.index.lists(access) {
+                versions.push((self.index.key(read.key), read.list.last().copied()));
+            }
             if let Access::Read { key, found: Some(found) } = access {
                 versions.push((*key, *found));
             }
@@ -399,27 +391,23 @@ impl Explainer<'_> {
             Some(assumed) => assumed == key && found.is_some(),
             None => found.is_none() || self.versions(writer).contains(&(key, found)),
         };
-        let writes = || self.index.history[writer as usize].accesses.iter().filter_map(Access::written);
-        let mut text = String::new();
-        for access in &self.index.history[reader as usize].accesses {
-            self.index.each_list(access, |read| {
+        let writes = || self.index.transaction(writer).writes();
+        for access in &self.index.transaction(reader).accesses {
+            for read in self.index.lists(access) {
                 let key = self.index.key(read.key);
-                if let Some((_, value)) = writes().find(|(of, value)| *of == key && !read.list.contains(value))
-                    && text.is_empty()
-                {
-                    text = format!("{a} read key {key} without {value}, which {b} appended");
+                if let Some((_, value)) = writes().find(|(of, value)| *of == key && !read.list.contains(value)) {
+                    return format!("{a} read key {key} without {value}, which {b} appended");
                 }
-            });
+            }
             if let Access::Read { key, found: Some(found) } = access
                 && is_overwritten(*key, *found)
                 && let Some((_, value)) = writes().find(|(of, value)| of == key && Some(*value) != *found)
-                && text.is_empty()
             {
                 let found = found.map_or_else(|| "no value".to_owned(), |found| found.to_string());
-                text = format!("{a} read {found} of key {key}, which {b} overwrote with {value}");
+                return format!("{a} read {found} of key {key}, which {b} overwrote with {value}");
             }
         }
-        text
+        String::new()
     }
 
     /// Whether a write comes after one of `earlier` in the order of its key.

@@ -1,5 +1,7 @@
 //! The direct serialization graph (Adya 1999), and its strongly connected components.
 
+use std::num::NonZeroU32;
+
 /// Why the first of two transactions comes before the second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
@@ -39,7 +41,7 @@ impl Kinds {
         Kinds(kinds.iter().fold(0, |set, kind| set | kind.bit()))
     }
 
-    pub(super) fn and(self, kind: Kind) -> Kinds {
+    pub(super) fn with(self, kind: Kind) -> Kinds {
         Kinds(self.0 | kind.bit())
     }
 
@@ -104,8 +106,12 @@ impl Edges {
 
     pub(super) fn finish(self) -> Graph {
         let mut offsets = vec![0; self.nodes as usize + 1];
-        self.edges.iter().for_each(|(from, ..)| offsets[*from as usize + 1] += 1);
-        (1..offsets.len()).for_each(|i| offsets[i] += offsets[i - 1]);
+        for (from, ..) in &self.edges {
+            offsets[*from as usize + 1] += 1;
+        }
+        for node in 1..offsets.len() {
+            offsets[node] += offsets[node - 1];
+        }
         let mut next = offsets.clone();
         let mut edges = vec![(0, Kind::Auxiliary); self.edges.len()];
         for (from, to, kind) in self.edges {
@@ -159,23 +165,23 @@ impl Walks {
     }
 }
 
-/// The component of each state that is on a cycle of such walks; 0 for the others. `within` selects the nodes.
+/// The component of each state that is on a cycle of such walks. `within` selects the nodes.
 ///
 /// Tarjan, "Depth-First Search and Linear Graph Algorithms", 1972, without recursion.
 pub(super) struct Components {
-    of: Vec<u32>,
+    of: Vec<Option<NonZeroU32>>,
     /// The number of components with a cycle.
     pub count: u32,
 }
 
 impl Components {
-    pub(super) fn of(&self, state: State) -> u32 {
+    pub(super) fn of(&self, state: State) -> Option<NonZeroU32> {
         self.of[place(state)]
     }
 
     /// Whether some state of the node is on a cycle.
     pub(super) fn has(&self, node: Node) -> bool {
-        self.of((node, false)) + self.of((node, true)) > 0
+        self.of((node, false)).is_some() || self.of((node, true)).is_some()
     }
 
     pub(super) fn find(graph: &Graph, walks: Walks, within: &dyn Fn(Node) -> bool) -> Components {
@@ -186,7 +192,7 @@ impl Components {
             low: vec![0; 2 * graph.nodes()],
             next: 1,
             open: Vec::new(),
-            found: Components { of: vec![0; 2 * graph.nodes()], count: 0 },
+            found: Components { of: vec![None; 2 * graph.nodes()], count: 0 },
         };
         for node in (0..graph.nodes() as Node).filter(|node| within(*node)) {
             search.visit((node, false), within);
@@ -258,7 +264,7 @@ impl Tarjan<'_> {
         self.found.count += u32::from(is_cycle);
         while let Some(state) = self.open.pop() {
             self.low[place(state)] = CLOSED;
-            self.found.of[place(state)] = if is_cycle { self.found.count } else { 0 };
+            self.found.of[place(state)] = if is_cycle { NonZeroU32::new(self.found.count) } else { None };
             if state == root {
                 break;
             }

@@ -67,7 +67,7 @@ impl<'h> Index<'h> {
             has_divergent_read: Vec::new(),
             has_duplicate: Vec::new(),
             writes: Vec::new(),
-            committed: history.iter().map(|t| matches!(t.status, Status::Committed { .. })).collect(),
+            committed: history.iter().map(|t| t.status.committed_at().is_some()).collect(),
             has_registers: false,
             ambiguous: None,
             anomalies: Vec::new(),
@@ -76,6 +76,9 @@ impl<'h> Index<'h> {
         index.sort_writes();
         index.find_orders();
         index.find_committed();
+        if index.has_registers {
+            index.find_committed_by_registers();
+        }
         for reader in 0..history.len() as Node {
             index.check_reads(reader);
         }
@@ -117,25 +120,40 @@ impl<'h> Index<'h> {
 
     /// The first committed transaction of which the list has a value after the first `length`.
     pub(super) fn next_writer(&self, key: KeyId, length: usize) -> Option<Node> {
-        let later = self.orders[key as usize].0.get(length..)?.iter();
-        later.filter_map(|value| self.write(key, *value)).map(|write| write.by).find(|by| self.is_committed(*by))
+        let later = self.orders[key as usize].0.get(length..)?;
+        later.iter().find_map(|value| self.committed_writer(key, *value))
     }
 
-    /// Calls `each` with every list that an access has read, including the empty lists of keys that a scan did not
-    /// find.
-    pub(super) fn each_list<'a>(&self, access: &'a Access, mut each: impl FnMut(Read<'a>)) {
+    /// The lists that an access has read, including the empty lists of keys that a scan did not find.
+    pub(super) fn lists<'a>(&self, access: &'a Access) -> Vec<Read<'a>> {
+        let mut reads = Vec::new();
         match access {
-            Access::List { key, found: Some(list) } => each(Read { key: self.id(*key), list, is_missing: false }),
+            Access::List { key, found: Some(list) } => reads.push(Read { key: self.id(*key), list, is_missing: false }),
             Access::Scan { from, to, found: Some(found) } => {
                 let mut found = found.iter().peekable();
                 let first = self.keys.partition_point(|(key, _)| key < from);
                 for (key, id) in self.keys[first..].iter().take_while(|(key, _)| key < to) {
                     let list = found.next_if(|(at, _)| at == key).map(|(_, list)| &list[..]);
-                    each(Read { key: *id, list: list.unwrap_or_default(), is_missing: list.is_none() });
+                    reads.push(Read { key: *id, list: list.unwrap_or_default(), is_missing: list.is_none() });
                 }
             }
             _ => {}
         }
+        reads
+    }
+
+    /// The lists that a transaction has read.
+    pub(super) fn lists_of(&self, node: Node) -> impl Iterator<Item = Read<'h>> {
+        self.transaction(node).accesses.iter().flat_map(|access| self.lists(access))
+    }
+
+    pub(super) fn transaction(&self, node: Node) -> &'h Transaction {
+        &self.history[node as usize]
+    }
+
+    /// The writer of a value, if it has committed.
+    pub(super) fn committed_writer(&self, key: KeyId, value: Value) -> Option<Node> {
+        self.write(key, value).map(|write| write.by).filter(|by| self.is_committed(*by))
     }
 
     /// Numbers the keys and indexes the writes.
@@ -155,11 +173,13 @@ impl<'h> Index<'h> {
                 let id = self.number(key) as usize;
                 self.has_registers |= matches!(access, Access::Read { .. } | Access::Write { .. });
                 if let Some(value) = written {
-                    let before = self.writes[id].last_mut().filter(|(_, write)| write.by == by);
-                    let previous = before.map(|(value, write)| {
+                    let mut previous = None;
+                    if let Some((before, write)) = self.writes[id].last_mut()
+                        && write.by == by
+                    {
                         write.is_final = false;
-                        *value
-                    });
+                        previous = Some(*before);
+                    }
                     self.writes[id].push((value, Write { by, is_final: true, previous, is_seen: false }));
                 }
             }
@@ -186,32 +206,30 @@ impl<'h> Index<'h> {
         let is_aborted = |write: &Write| self.history[write.by as usize].status == Status::Aborted;
         for writes in &mut self.writes {
             writes.sort_by_key(|(value, write)| (*value, is_aborted(write)));
-            writes.dedup_by(|(value, again), (before, first)| {
-                if value == before && !is_aborted(again) {
-                    self.ambiguous.get_or_insert([first.by as usize, again.by as usize]);
-                }
-                value == before
-            });
+            if self.ambiguous.is_none()
+                && let Some(twice) = writes.windows(2).find(|pair| pair[0].0 == pair[1].0 && !is_aborted(&pair[1].1))
+            {
+                self.ambiguous = Some([twice[0].1.by as usize, twice[1].1.by as usize]);
+            }
+            writes.dedup_by_key(|(value, _)| *value);
         }
     }
 
     /// The longest list that was read of each key.
     fn find_orders(&mut self) {
         let mut orders = std::mem::take(&mut self.orders);
-        for (reader, transaction) in self.committed() {
-            for access in &transaction.accesses {
-                self.each_list(access, |read| {
-                    let longest = &mut orders[read.key as usize];
-                    if read.list.len() > longest.0.len() {
-                        *longest = (read.list, reader);
-                    }
-                });
+        for (reader, _) in self.committed() {
+            for read in self.lists_of(reader) {
+                let longest = &mut orders[read.key as usize];
+                if read.list.len() > longest.0.len() {
+                    *longest = (read.list, reader);
+                }
             }
         }
         self.orders = orders;
     }
 
-    /// Transactions with an unknown outcome are committed if a write of them was read.
+    /// Transactions with an unknown outcome are committed if an append of theirs was read.
     fn find_committed(&mut self) {
         for at in 0..self.keys.len() {
             let (key, id) = self.keys[at];
@@ -222,23 +240,27 @@ impl<'h> Index<'h> {
                 let writes = &mut self.writes[id as usize];
                 let Ok(place) = writes.binary_search_by_key(value, |(value, _)| *value) else { continue };
                 let write = &mut writes[place].1;
-                let (by, previous, is_again) = (write.by, write.previous, std::mem::replace(&mut write.is_seen, true));
+                let Write { by, previous, is_seen: is_again, .. } = *write;
+                write.is_seen = true;
                 self.committed[by as usize] |= self.history[by as usize].status == Status::Unknown;
                 if is_again {
                     self.has_duplicate[id as usize] = true;
                     self.note(Phenomenon::Duplicate, &[reader], key, *value);
                 }
-                let skipped = previous.filter(|value| self.write(id, *value).is_some_and(|write| !write.is_seen));
-                if let Some(skipped) = skipped.filter(|_| self.is_committed(by)) {
-                    self.note(Phenomenon::Reordered, &[reader, by], key, skipped);
+                if let Some(previous) = previous
+                    && self.is_committed(by)
+                    && self.write(id, previous).is_some_and(|write| !write.is_seen)
+                {
+                    self.note(Phenomenon::Reordered, &[reader, by], key, previous);
                 }
             }
             self.check_order(key, id);
         }
-        if !self.has_registers {
-            return;
-        }
-        for transaction in self.history.iter().filter(|t| matches!(t.status, Status::Committed { .. })) {
+    }
+
+    /// The same for the writes of registers.
+    fn find_committed_by_registers(&mut self) {
+        for transaction in self.history.iter().filter(|t| t.status.committed_at().is_some()) {
             for access in &transaction.accesses {
                 if let Access::Read { key, found: Some(Some(value)) } = access
                     && let Some(by) = self.write(self.ids[key], *value).map(|write| write.by as usize)
@@ -267,7 +289,7 @@ impl<'h> Index<'h> {
     /// Checks the reads of a committed transaction.
     fn check_reads(&mut self, reader: Node) {
         let transaction = &self.history[reader as usize];
-        if !matches!(transaction.status, Status::Committed { .. }) {
+        if transaction.status.committed_at().is_none() {
             return;
         }
         let mut own: Vec<(KeyId, Value)> = Vec::new();
@@ -281,9 +303,7 @@ impl<'h> Index<'h> {
                     self.note(Phenomenon::Stray, &[reader], *key, 0);
                 }
             }
-            let mut reads = Vec::new();
-            self.each_list(access, |read| reads.push((read.key, read.list)));
-            for (id, list) in reads {
+            for Read { key: id, list, .. } in self.lists(access) {
                 let written = own.iter().filter(|(key, _)| *key == id).map(|(_, value)| *value);
                 self.check_list(reader, id, list, written.collect());
                 self.check_future(reader, self.key(id), list, later);
@@ -329,8 +349,10 @@ impl<'h> Index<'h> {
     }
 
     fn check_register(&mut self, reader: Node, (key, id): (Key, KeyId), found: Option<Value>, own: Option<Value>) {
-        if own.is_some() && own != found {
-            self.note(Phenomenon::Internal, &[reader], key, own.unwrap_or_default());
+        if let Some(own) = own
+            && found != Some(own)
+        {
+            self.note(Phenomenon::Internal, &[reader], key, own);
         }
         let Some(value) = found else { return };
         match self.write(id, value) {

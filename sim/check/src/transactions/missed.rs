@@ -1,14 +1,14 @@
 //! The writes that a transaction of an anomaly did not see.
 
+use super::Value;
 use super::explain::{Found, Phenomenon};
 use super::graph::{Kind, Node};
-use super::index::Index;
-use super::{Access, Status, Value};
+use super::index::{Index, Read};
 use crate::{Invocation, Missed};
 
 /// `None` if the anomaly is of another kind, such as a read of an aborted write.
 pub(super) fn of(found: &Found, index: &Index) -> Option<Missed> {
-    let transaction = |node: Node| &index.history[node as usize];
+    let transaction = |node: Node| index.transaction(node);
     let committed = |node: Node| committed(index, node);
     let (reader, writers) = match (found.phenomenon, &found.steps[..]) {
         (Phenomenon::Vanished, [reader, writer]) => (reader.node, vec![writer.node]),
@@ -20,8 +20,9 @@ pub(super) fn of(found: &Found, index: &Index) -> Option<Missed> {
                 (later, vec![earlier])
             } else {
                 let kept = list(found, index, later);
-                let gone = list(found, index, earlier).into_iter().filter(|value| !kept.contains(value));
-                (later, gone.filter_map(|value| Some(index.write(index.id(found.key), value)?.by)).collect())
+                let gone = list(found, index, earlier).iter().filter(|value| !kept.contains(value));
+                let writes = gone.filter_map(|value| index.write(index.id(found.key), *value));
+                (later, writes.map(|write| write.by).collect())
             }
         }
         (_, steps) => {
@@ -31,7 +32,7 @@ pub(super) fn of(found: &Found, index: &Index) -> Option<Missed> {
             let mut overtaken = edges.clone().filter(|(from, to)| {
                 from.kind == Kind::WriteWrite && committed(to.node) < transaction(from.node).invoked
             });
-            let lost = overtaken.find_map(|(_, writer)| Some((first_to_miss(index, writer.node)?, writer.node)));
+            let lost = overtaken.find_map(|(_, writer)| first_to_miss(index, writer.node).zip(Some(writer.node)));
             // Of several anti-dependencies, that whose write was committed longest before its reader began.
             let anti = edges.filter(|(from, _)| from.kind.is_anti()).map(|(reader, writer)| (reader.node, writer.node));
             let age =
@@ -49,36 +50,21 @@ pub(super) fn of(found: &Found, index: &Index) -> Option<Missed> {
 
 /// The time at which a transaction was committed; `u64::MAX` unless it is known to have been.
 fn committed(index: &Index, node: Node) -> u64 {
-    match index.history[node as usize].status {
-        Status::Committed { at } => at,
-        Status::Aborted | Status::Unknown => u64::MAX,
-    }
+    index.transaction(node).status.committed_at().unwrap_or(u64::MAX)
 }
 
 /// The first transaction that began after `writer` was committed, and read a list without a value that it appended.
 fn first_to_miss(index: &Index, writer: Node) -> Option<Node> {
-    let written = Vec::from_iter(index.history[writer as usize].accesses.iter().filter_map(Access::written));
-    let misses = |access: &Access| {
-        let mut misses = false;
-        index.each_list(access, |read| {
-            misses |= written.iter().any(|(key, value)| *key == index.key(read.key) && !read.list.contains(value));
-        });
-        misses
+    let lacks_a_write = |read: Read| {
+        let mut writes = index.transaction(writer).writes();
+        writes.any(|(key, value)| key == index.key(read.key) && !read.list.contains(&value))
     };
     let later = index.committed().filter(|(_, reader)| reader.invoked > committed(index, writer));
-    let readers = later.filter(|(_, reader)| reader.accesses.iter().any(misses));
-    readers.map(|(node, _)| node).min_by_key(|node| committed(index, *node))
+    let readers = later.map(|(node, _)| node).filter(|node| index.lists_of(*node).any(lacks_a_write));
+    readers.min_by_key(|node| committed(index, *node))
 }
 
 /// The last list that a transaction has read of the anomaly's key.
-fn list(found: &Found, index: &Index, node: Node) -> Vec<Value> {
-    let mut last = Vec::new();
-    for access in &index.history[node as usize].accesses {
-        index.each_list(access, |read| {
-            if index.key(read.key) == found.key {
-                last = read.list.to_vec();
-            }
-        });
-    }
-    last
+fn list<'h>(found: &Found, index: &Index<'h>, node: Node) -> &'h [Value] {
+    index.lists_of(node).filter(|read| index.key(read.key) == found.key).last().map_or(&[], |read| read.list)
 }

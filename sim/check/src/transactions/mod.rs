@@ -195,6 +195,13 @@ pub struct Transaction {
     pub status: Status,
 }
 
+impl Transaction {
+    /// The key and the value of each write, in order.
+    fn writes(&self) -> impl DoubleEndedIterator<Item = (Key, Value)> {
+        self.accesses.iter().filter_map(Access::written)
+    }
+}
+
 /// How a transaction ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
@@ -208,6 +215,13 @@ pub enum Status {
     /// The outcome is unknown. The transaction is treated as committed if a committed transaction has read one of its
     /// writes. It may take effect at any time after its invocation, even after later transactions of the same process.
     Unknown,
+}
+
+impl Status {
+    /// The time of the commit, if the transaction is known to have committed.
+    fn committed_at(self) -> Option<u64> {
+        if let Status::Committed { at } = self { Some(at) } else { None }
+    }
 }
 
 /// The result of [`check`].
@@ -274,8 +288,7 @@ pub(crate) fn check_with(history: &[Transaction], printer: Printer<'_>, budget: 
 /// The history without the results of transactions that did not commit, which promise nothing.
 fn with_committed_results(history: &[Transaction]) -> Cow<'_, [Transaction]> {
     let mut cleaned = Cow::Borrowed(history);
-    for (nth, transaction) in history.iter().enumerate().filter(|(_, t)| !matches!(t.status, Status::Committed { .. }))
-    {
+    for (nth, transaction) in history.iter().enumerate().filter(|(_, t)| t.status.committed_at().is_none()) {
         let accesses: Vec<Access> = transaction.accesses.iter().map(Access::as_invoked).collect();
         if accesses != transaction.accesses {
             cleaned.to_mut()[nth].accesses = accesses;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::explain::{Found, Phenomenon};
 use super::graph::Node;
 use super::index::{Index, KeyId, Read};
-use super::{Access, Value};
+use super::{Access, Key, Value};
 
 /// Finds at most one of each kind among the transactions that are on cycles.
 pub(super) fn find(index: &Index, is_suspect: &dyn Fn(Node) -> bool) -> Vec<Found> {
@@ -19,7 +19,7 @@ fn lost_update(index: &Index, is_suspect: &dyn Fn(Node) -> bool) -> Option<Found
         // The versions read, each with whether a scan did not find the key.
         let mut seen: Vec<(KeyId, Option<Value>, bool)> = Vec::new();
         for access in &transaction.accesses {
-            index.each_list(access, |read| seen.push((read.key, read.list.last().copied(), read.is_missing)));
+            seen.extend(index.lists(access).iter().map(|read| (read.key, read.list.last().copied(), read.is_missing)));
             if let Access::Read { key, found: Some(found) } = access {
                 seen.push((index.id(*key), *found, false));
             }
@@ -42,25 +42,22 @@ fn vanished(index: &Index, is_suspect: &dyn Fn(Node) -> bool) -> Option<Found> {
     for (node, transaction) in index.committed().filter(|(node, _)| is_suspect(*node)) {
         let mut observed: Vec<Node> = Vec::new();
         for access in &transaction.accesses {
-            let mut lists = Vec::new();
-            index.each_list(access, |Read { key, list, is_missing }| {
-                lists.push((key, list.to_vec(), true, is_missing));
-            });
+            let mut reads = index.lists(access);
             if let Access::Read { key, found: Some(found) } = access {
-                // A register without a value is older than all writes. Of another one the order is not known.
-                lists.push((index.id(*key), found.iter().copied().collect(), found.is_none(), false));
+                reads.push(Read { key: index.id(*key), list: found.as_slice(), is_missing: false });
             }
-            for (id, seen, is_history, is_phantom) in lists {
-                for writer in observed.iter().filter(|_| is_history) {
-                    let mut writes = index.history[*writer as usize].accesses.iter().filter_map(Access::written);
-                    let missed = writes.find(|(key, value)| index.id(*key) == id && !seen.contains(value));
-                    if let Some((key, value)) = missed {
-                        let found = Found::plain(Phenomenon::Vanished, &[node, *writer], key, value);
-                        return Some(Found { is_phantom, ..found });
+            // A register without a value is older than all writes. Of another one the order is not known.
+            let shows_order = !matches!(access, Access::Read { found: Some(Some(_)), .. });
+            for Read { key: id, list, is_missing } in reads {
+                let is_missed = |(key, value): &(Key, Value)| index.id(*key) == id && !list.contains(value);
+                for &writer in &observed {
+                    if shows_order && let Some((key, value)) = index.transaction(writer).writes().find(is_missed) {
+                        let found = Found::plain(Phenomenon::Vanished, &[node, writer], key, value);
+                        return Some(Found { is_phantom: is_missing, ..found });
                     }
                 }
-                let writer = seen.last().and_then(|value| index.write(id, *value)).map(|write| write.by);
-                observed.extend(writer.filter(|by| *by != node && index.is_committed(*by)));
+                let writer = list.last().and_then(|value| index.committed_writer(id, *value));
+                observed.extend(writer.filter(|by| *by != node));
             }
         }
     }

@@ -45,7 +45,10 @@ impl Unordered {
         let version = |(value, writer)| Version { value, writer, readers: Vec::new() };
         let of_key = |key| index.unordered_writes(key).map(version).collect();
         let mut all = Unordered((0..index.orders.len() as KeyId).map(of_key).collect());
-        for (reader, transaction) in index.committed().filter(|_| index.has_registers) {
+        if !index.has_registers {
+            return all;
+        }
+        for (reader, transaction) in index.committed() {
             for access in &transaction.accesses {
                 let Some((key, nth)) = all.read_by(index, access) else { continue };
                 let version = &mut all.0[key as usize][nth];
@@ -64,7 +67,8 @@ impl Unordered {
     /// The version of a register that an access has read.
     fn read_by(&self, index: &Index, access: &Access) -> Option<(KeyId, usize)> {
         let &Access::Read { key, found: Some(Some(value)) } = access else { return None };
-        Some((index.id(key), self.find(index.id(key), value)?))
+        let key = index.id(key);
+        self.find(key, value).map(|nth| (key, nth))
     }
 
     fn versions(&self, Pair { key, earlier, later }: Pair) -> [&Version; 2] {
@@ -153,7 +157,8 @@ fn known(index: &Index, graph: &Graph, walks: Walks) -> Dag {
 /// The edges between states that a dependency makes.
 fn edges(walks: Walks, from: Node, to: Node, kind: Kind) -> impl Iterator<Item = (Vertex, Vertex)> {
     let states = [(from, false), (from, true)].into_iter().take(if walks.adjacent { 1 } else { 2 });
-    states.filter_map(move |from| Some((place(from) as Vertex, place(walks.step(from, (to, kind))?) as Vertex)))
+    let vertex = |state| place(state) as Vertex;
+    states.filter_map(move |from| walks.step(from, (to, kind)).map(|to| (vertex(from), vertex(to))))
 }
 
 /// Two versions of a key, in an order.
@@ -303,9 +308,8 @@ impl<'a> Search<'a> {
             let mut observed: Vec<Node> = Vec::new();
             for (key, later) in transaction.accesses.iter().filter_map(|access| unordered.read_by(index, access)) {
                 for &writer in &observed {
-                    let writes = index.history[writer as usize].accesses.iter().filter_map(Access::written);
-                    let mut of_key = writes.filter(|(of, _)| *of == index.key(key));
-                    let Some((_, value)) = of_key.next_back() else { continue };
+                    let last_write = index.transaction(writer).writes().rfind(|(of, _)| *of == index.key(key));
+                    let Some((_, value)) = last_write else { continue };
                     let Some(earlier) = unordered.find(key, value).filter(|nth| *nth != later) else { continue };
                     let pair = Pair { key, earlier, later };
                     if let Err(conflict) = self.choose(pair, Guesses::new()) {
@@ -313,7 +317,10 @@ impl<'a> Search<'a> {
                         return Some(self.inferred(found, pair.reversed(), conflict.cycle, conflict.is_direct));
                     }
                 }
-                observed.extend(Some(unordered.0[key as usize][later].writer).filter(|writer| *writer != reader));
+                let writer = unordered.0[key as usize][later].writer;
+                if writer != reader {
+                    observed.push(writer);
+                }
             }
         }
         None

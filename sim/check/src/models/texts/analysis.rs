@@ -50,8 +50,8 @@ pub(super) struct KeyAnalysis<'a> {
     by: Vec<Vec<u32>>,
     /// The completed operations that found the key absent.
     absent_for: Vec<u32>,
-    /// For each value of `seen`, the length from which its prefixes cannot be rebuilt.
-    anchors: Vec<u32>,
+    /// For each value of `seen`, the length from which its prefixes cannot be rebuilt, if there is one.
+    anchors: Vec<Option<u32>>,
     written: Vec<Written<'a>>,
     /// Some operation may delete the key, or make its value empty.
     is_emptied: bool,
@@ -167,9 +167,9 @@ impl<'a> KeyAnalysis<'a> {
     ///
     /// A value splits uniquely into written texts if those are prefix-free, as they usually are.
     pub(super) fn infer_writers(&mut self, at: impl Fn(u32) -> u64, mut on_writer: impl FnMut(u32, Value)) {
-        self.anchors = vec![u32::MAX; self.seen.len()];
+        self.anchors = vec![None; self.seen.len()];
         if self.seen.first() == Some(&"") && !self.is_emptied {
-            self.anchors[0] = 0;
+            self.anchors[0] = Some(0);
         }
         if self.written.windows(2).any(|pair| pair[1].text.starts_with(pair[0].text)) {
             self.written.iter_mut().for_each(|written| written.is_seen = true);
@@ -184,9 +184,9 @@ impl<'a> KeyAnalysis<'a> {
             };
             while let Some(piece) = pieces.pop_if(|piece| piece.end > common) {
                 if let Some(below) = pieces.last_mut() {
-                    below.found_at = below.found_at.min(piece.found_at);
+                    below.found_at = earliest(below.found_at, piece.found_at);
                 }
-                let (Some((number, invoked)), Some(found_at)) = (self.written[piece.written].only, piece.found_at.0)
+                let (Some((number, invoked)), Some(found_at)) = (self.written[piece.written].only, piece.found_at)
                 else {
                     continue;
                 };
@@ -194,7 +194,7 @@ impl<'a> KeyAnalysis<'a> {
                 on_writer(number, Value { from: piece.from as u32, to: place as u32, len: piece.end as u32 });
             }
             let Some(seen) = self.seen.get(place) else { return };
-            let found_at = Earliest(self.by[place].iter().map(|&number| at(number)).min());
+            let found_at = self.by[place].iter().map(|&number| at(number)).min();
             let mut end = pieces.last().map_or(0, |piece| piece.end);
             while end < seen.len() {
                 let rest = &seen[end..];
@@ -204,20 +204,18 @@ impl<'a> KeyAnalysis<'a> {
                 };
                 self.written[written].is_seen = true;
                 end += self.written[written].text.len();
-                pieces.push(Piece { end, written, from: place, found_at: Earliest(None) });
+                pieces.push(Piece { end, written, from: place, found_at: None });
             }
-            self.is_impossible |= end < seen.len() && found_at.0.is_some();
+            self.is_impossible |= end < seen.len() && found_at.is_some();
             if let Some(last) = pieces.last_mut() {
-                last.found_at = last.found_at.min(found_at);
+                last.found_at = earliest(last.found_at, found_at);
             }
-            let is_only = |piece: &&Piece| self.written[piece.written].only.is_some();
-            let begins =
-                pieces.first().is_some_and(|first| self.written[first.written].is_appended) && !self.is_emptied;
-            if pieces.is_empty() {
-                continue;
-            }
-            let anchor = pieces.iter().find(is_only).map_or(u32::MAX, |piece| piece.end as u32);
-            self.anchors[place] = if begins { 0 } else { anchor };
+            let Some(first) = pieces.first() else { continue };
+            self.anchors[place] = if self.written[first.written].is_appended && !self.is_emptied {
+                Some(0)
+            } else {
+                pieces.iter().find(|piece| self.written[piece.written].only.is_some()).map(|piece| piece.end as u32)
+            };
         }
     }
 
@@ -234,9 +232,8 @@ impl<'a> KeyAnalysis<'a> {
             true => to.from as usize..to.to as usize,
             false => range.end..range.end,
         };
-        let is_left =
-            |mut places: Range<usize>| places.any(|place| self.anchors[place] <= len && is_missing(&self.by[place]));
-        is_left(range.start..stays.start) || is_left(stays.end..range.end)
+        let mut left = (range.start..stays.start).chain(stays.end..range.end);
+        left.any(|place| self.anchors[place].is_some_and(|anchor| anchor <= len) && is_missing(&self.by[place]))
     }
 }
 
@@ -249,17 +246,12 @@ struct Piece {
     /// The first value that has it there.
     from: usize,
     /// The earliest completion of an operation that observed the text.
-    found_at: Earliest,
+    found_at: Option<u64>,
 }
 
-/// The earliest of some times, if there are any.
-#[derive(Clone, Copy)]
-struct Earliest(Option<u64>);
-
-impl Earliest {
-    fn min(self, other: Earliest) -> Earliest {
-        Earliest(self.0.into_iter().chain(other.0).min())
-    }
+/// The earlier of two times, either of which may be missing.
+fn earliest(one: Option<u64>, other: Option<u64>) -> Option<u64> {
+    one.into_iter().chain(other).min()
 }
 
 /// How many bytes two texts have in common at their beginnings.
