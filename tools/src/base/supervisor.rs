@@ -18,6 +18,7 @@ use std::process::{self, Child, Command, ExitStatus};
 use std::{env, fs, io};
 
 use anyhow::{Context, Result};
+use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::waitpid;
 use nix::unistd::{Pid, getpid, getppid, setpgid};
@@ -39,9 +40,6 @@ const SUPERVISED: &str = "DST_SUPERVISED";
 ///
 /// If the host denies a call that supervision needs, or the command cannot be started.
 pub(crate) fn intercept() -> Result<()> {
-    if !cfg!(target_os = "linux") {
-        return Ok(());
-    }
     let args: Vec<OsString> = env::args_os().collect();
     let status = match &args[..] {
         [_, command, parent, program, args @ ..] if command == COMMAND => {
@@ -140,12 +138,8 @@ fn wait_for_supervisor(supervisor: &mut Command) -> Result<ExitStatus> {
 /// The body of a supervisor: runs the command until it ends or a signal arrives, and then kills all descendants.
 fn supervise(parent: Pid, command: &mut Command) -> Result<ExitStatus> {
     let mut signals = signals()?;
-    #[cfg(target_os = "linux")]
-    {
-        use nix::sys::prctl;
-        prctl::set_child_subreaper(true).context("the host denies prctl(PR_SET_CHILD_SUBREAPER)")?;
-        prctl::set_pdeathsig(Signal::SIGTERM).context("the host denies prctl(PR_SET_PDEATHSIG)")?;
-    }
+    prctl::set_child_subreaper(true).context("the host denies prctl(PR_SET_CHILD_SUBREAPER)")?;
+    prctl::set_pdeathsig(Signal::SIGTERM).context("the host denies prctl(PR_SET_PDEATHSIG)")?;
     // The parent-death signal is not sent if the parent had already exited when it was set; see prctl(2).
     anyhow::ensure!(getppid() == parent, "the process that requested this command has exited");
     let mut child = command.spawn().with_context(|| format!("cannot start `{}`", command.get_program().display()))?;

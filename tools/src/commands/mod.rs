@@ -161,6 +161,7 @@ format, see the Seedbed book, which a release archive contains in share/seedbed/
 
 /// Runs the command of this process, on its terminal.
 pub(crate) fn main(systems: &[Box<dyn DynSystem>]) -> Exit {
+    #[cfg(programs)]
     if let Err(error) = crate::base::supervisor::intercept() {
         return error::print(&error, &Console::of_worker());
     }
