@@ -27,6 +27,7 @@ jobs:
           - tshark
           - github
           - scenarios
+          - searches
           - corners
           - programs
           - programs_lint

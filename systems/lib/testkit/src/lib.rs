@@ -13,7 +13,6 @@
 
 mod any;
 pub mod experiments;
-mod found;
 pub mod invariants;
 pub mod latency;
 mod scenarios;

@@ -11,12 +11,12 @@ use seedbed::event::EVENTS;
 use seedbed::system::{PlantedInfo, Search};
 use seedbed::testing::Test;
 use seedbed::{DynSystem, Outcome, RunOptions, Scenario, is_mostly_vacuous};
+use seeds::Claims;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use storage::snapshot::Snapshots;
 
 use crate::any::any;
-use crate::found;
 use crate::scenarios::{Scenarios, root};
 
 /// The seeds of each scenario. Sweeps have more.
@@ -85,14 +85,10 @@ impl Suite {
             let trial = self.trial(format!("corners::{name}"), move |of| corners_pass(of, &name));
             self.trials.push(trial.with_ignored_flag(true));
         }
-        let mut recorded = found::load();
         for bug in description.planted {
             for search in bug.found_by.clone() {
-                let file = found::scenario_file(&description.name, &search.scenario);
-                let (bug, seed) = (bug.clone(), recorded.get_mut(&file).and_then(|bugs| bugs.remove(&bug.name)));
-                self.add(format!("planted::{}::{}", bug.name, search.scenario), move |of| {
-                    is_found(of, &bug, &search, seed);
-                });
+                let bug = bug.clone();
+                self.add(format!("planted::{}::{}", bug.name, search.scenario), move |of| is_found(of, &bug, &search));
             }
         }
         self.add("declarations".into(), declarations_are_complete);
@@ -137,15 +133,13 @@ fn corners_pass(of: Scenarios, name: &str) {
     assert!(!is_mostly_vacuous(vacuous, CORNERS), "{vacuous} corners of {system}/{name} have tested nothing");
 }
 
-/// The recorded seed comes first: it finds the bug as long as the code is the same.
-fn is_found(of: Scenarios, bug: &PlantedInfo, Search { scenario: name, within }: &Search, recorded: Option<u64>) {
-    let scenario = of.load(name);
-    let seed = recorded.filter(|seed| seed < within).into_iter().chain(0..*within).find(|&seed| {
+fn is_found(of: Scenarios, bug: &PlantedInfo, Search { scenario: name, within }: &Search) {
+    let (scenario, system) = (of.load(name), of.0().description().name);
+    Claims::of(&format!("scenarios/{system}/{name}.toml")).find(&bug.name, *within, |seed| {
         let options = RunOptions::default().planted([&bug.name]);
-        of.run_with(&scenario, seed, options).violations().any(|failure| bug.is_broken_by(&failure.signature))
+        let report = of.run_with(&scenario, seed, options);
+        report.violations().any(|failure| bug.is_broken_by(&failure.signature)).then_some(())
     });
-    let seed = seed.unwrap_or_else(|| panic!("{} was not found by {name} within {within} seeds", bug.name));
-    found::record(&of.0().description(), name, &bug.name, seed);
 }
 
 fn declarations_are_complete(of: Scenarios) {

@@ -31,7 +31,8 @@ struct Bug {
 
 fn bugs() -> Vec<Bug> {
     let text = fs::read_to_string(root().join("seeds/found.lock")).unwrap();
-    let found: BTreeMap<String, BTreeMap<String, u64>> = toml::from_str(&text).unwrap();
+    let mut found: BTreeMap<String, BTreeMap<String, u64>> = toml::from_str(&text).unwrap();
+    found.retain(|table, _| table.starts_with("scenarios/"));
     let mut bugs = Vec::new();
     for (swarm, seeds) in found.iter().filter(|(scenario, _)| scenario.ends_with("swarm.toml")) {
         for (name, seed) in seeds {

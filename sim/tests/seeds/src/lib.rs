@@ -1,0 +1,47 @@
+//! Chooses the seeds of the randomised tests of this repository. Such a test makes one of three kinds of claim:
+//!
+//! | claim | function | in `cargo test` | in `.ci/run searches` |
+//! |---|---|---|---|
+//! | it can happen | [`find`], [`reach`] | the recorded seed | the same |
+//! | it never happens | [`sample`], [`cases`] | a few fixed seeds | many fresh seeds |
+//! | it happens at some rate | [`is_search`] | not checked | many fresh seeds |
+//!
+//! `DST_SEARCH=N` in the environment selects the last column, with seeds from `N` on. `.ci/run record` records the
+//! seeds in `seeds/found.lock`.
+
+mod found;
+
+use std::ops::Range;
+
+use proptest::test_runner::{Config, RngSeed};
+
+pub use found::{Claims, find, reach};
+
+/// The first seed of the whole search, if one was requested.
+fn search() -> Option<u64> {
+    let text = std::env::var("DST_SEARCH").ok().filter(|text| !text.is_empty())?;
+    let first: u32 =
+        text.parse().unwrap_or_else(|_| panic!("the variable DST_SEARCH is `{text}`, expected a seed below 2^32"));
+    Some(first.into())
+}
+
+/// Whether tests make their whole searches. Only these have enough runs for an assertion about a rate, which must then
+/// hold for any seeds: leave five standard deviations between its limit and the mean.
+pub fn is_search() -> bool {
+    search().is_some()
+}
+
+/// The seeds with which to check that something never happens: `few` fixed ones, or `all` fresh ones in a search.
+pub fn sample(few: u64, all: u64) -> Range<u64> {
+    match search() {
+        Some(first) => first..first + all,
+        None => 0..few,
+    }
+}
+
+/// The configuration of a property test with a [`sample`] of cases.
+pub fn cases(few: u64, all: u64) -> Config {
+    let Range { start, end } = sample(few, all);
+    let cases = (end - start).try_into().expect("proptest counts the cases in 32 bits");
+    Config { cases, rng_seed: RngSeed::Fixed(start), failure_persistence: None, ..Config::default() }
+}
