@@ -433,14 +433,13 @@ fn time_in_the_simulator_is_no_hang() {
 
 /// Runs a world whose recorder, which is a part of the simulator, does not return from a record of this kind.
 fn stall_at(kind: Kind, drive: impl FnOnce(&Sim) + Send) {
-    static HAS_STALLED: AtomicBool = AtomicBool::new(false);
     let stall = |_| {
-        HAS_STALLED.store(true, Ordering::Relaxed);
+        IS_STUCK.store(true, Ordering::Relaxed);
         loop {
             std::hint::spin_loop();
         }
     };
-    ask_when(|| HAS_STALLED.load(Ordering::Relaxed));
+    ask_when_stuck();
     let recorder = Recorder::new(Box::new(stall)).only([kind]);
     Simulation::builder().recorder(recorder).build().unwrap().run(drive).unwrap();
 }
@@ -464,17 +463,16 @@ fn takes_for_ever_over_a_timer() {
     });
 }
 
-/// Asks the hanging run where it is, some time later, until it answers.
-fn ask_later() {
-    ask_when(|| true);
-}
+/// Set by a run when it has reached the place where it hangs, which on a busy host may take any time.
+static IS_STUCK: AtomicBool = AtomicBool::new(false);
 
-fn ask_when(is_stuck: fn() -> bool) {
+/// Asks the hanging run where it is, until it answers.
+fn ask_when_stuck() {
     seedbed::boundary::report_hangs_on(libc::SIGUSR2).unwrap();
     std::thread::spawn(move || {
         loop {
             std::thread::sleep(Duration::from_millis(50));
-            if is_stuck() {
+            if IS_STUCK.load(Ordering::Relaxed) {
                 let _ = Command::new("kill").args(["-USR2", &std::process::id().to_string()]).status();
             }
         }
@@ -484,11 +482,13 @@ fn ask_when(is_stuck: fn() -> bool) {
 #[test]
 #[ignore = "ends its process"]
 fn loops_for_ever() {
-    ask_later();
+    ask_when_stuck();
     on_a_node(1, || {
-        // The allocator's lock is held now and then.
+        IS_STUCK.store(true, Ordering::Relaxed);
+        // The allocator's lock is held now and then. The loop must not call `memset` or `memcpy`: the linker's stubs
+        // for them have no unwind tables, so a signal that happens to arrive there finds no caller.
         loop {
-            std::hint::black_box(vec![1_u8; 100]);
+            std::hint::black_box(Box::new(1_u8));
         }
     });
 }
@@ -496,10 +496,11 @@ fn loops_for_ever() {
 #[test]
 #[ignore = "ends its process"]
 fn waits_for_a_lock_that_another_task_holds() {
-    ask_later();
+    ask_when_stuck();
     on_a_node(1, || {
         let lock = std::sync::Mutex::new(());
         let _held = lock.lock();
+        IS_STUCK.store(true, Ordering::Relaxed);
         drop(lock.lock());
     });
 }

@@ -1,7 +1,7 @@
 //! Handlers, masks and interrupted calls.
 
 use std::os::unix::thread::JoinHandleExt;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 use std::{mem, ptr, thread};
 
@@ -23,17 +23,23 @@ fn handled() -> u32 {
     HANDLED.swap(0, Ordering::SeqCst)
 }
 
-/// Makes a call, while another thread signals this one again and again, and at last writes to a descriptor.
-fn interrupted(writer: i32, call: impl FnOnce() -> i64) {
+/// Makes a call, while another thread signals this one until it returns, however late the call begins. For a call that
+/// is restarted, that thread writes to a descriptor after 20 signals.
+fn interrupted(writer: Option<i32>, call: impl FnOnce() -> i64) {
+    static HAS_RETURNED: AtomicBool = AtomicBool::new(false);
+    HAS_RETURNED.store(false, Ordering::SeqCst);
     let this = unsafe { libc::pthread_self() };
-    let other = thread::spawn(move || unsafe {
-        for _ in 0..20 {
+    let other = thread::spawn(move || {
+        for round in (1..).take_while(|_| !HAS_RETURNED.load(Ordering::SeqCst)) {
             thread::sleep(Duration::from_millis(10));
-            libc::pthread_kill(this, libc::SIGUSR1);
+            unsafe { libc::pthread_kill(this, libc::SIGUSR1) };
+            if let Some(writer) = writer.filter(|_| round == 20) {
+                unsafe { libc::write(writer, c"x".as_ptr().cast(), 1) };
+            }
         }
-        libc::write(writer, c"x".as_ptr().cast(), 1);
     });
     let result = call();
+    HAS_RETURNED.store(true, Ordering::SeqCst);
     other.join().unwrap();
     println!("{result} {}", handled() > 0);
 }
@@ -70,8 +76,9 @@ pub fn signals() {
             let (mut pipe, mut byte) = ([0; 2], 0u8);
             libc::pipe(pipe.as_mut_ptr());
             handle(libc::SIGUSR1, flags);
-            interrupted(pipe[1], || result(libc::read(pipe[0], (&raw mut byte).cast(), 1)));
-            interrupted(pipe[1], || result(libc::poll(ptr::null_mut(), 0, 60_000)));
+            let writer = (flags == libc::SA_RESTART).then_some(pipe[1]);
+            interrupted(writer, || result(libc::read(pipe[0], (&raw mut byte).cast(), 1)));
+            interrupted(None, || result(libc::poll(ptr::null_mut(), 0, 60_000)));
         }
         let (mut set, empty): (libc::sigset_t, libc::sigset_t) = mem::zeroed();
         libc::sigaddset(&mut set, libc::SIGUSR1);
