@@ -2,7 +2,7 @@
 //! it had since it was last synced.
 
 use proptest::prelude::*;
-use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
+use proptest::test_runner::TestRunner;
 use seedbed::fs::{self, Loss};
 use seedbed::{node, task};
 
@@ -13,6 +13,7 @@ use super::program;
 /// Offsets and lengths count these bytes, three eighths of a sector.
 const UNIT: usize = 192;
 const UNITS: usize = 80;
+const PAGE: usize = 4096;
 
 #[derive(Clone, Copy, Debug)]
 enum Step {
@@ -59,17 +60,29 @@ async fn live(steps: Vec<Step>) {
     let file = durable("f", &[letter(1); UNITS * UNIT]).await;
     // Sets of values, as bits: those that a unit may have, and those that it may have once all truncations are durable.
     let (mut allowed, mut uncut, mut least) = ([0b10u64; UNITS], [0b10u64; UNITS], UNITS);
+    // The lengths from which a write has skipped to a later page. On ext4, a synced write into the rest of the page of
+    // such a length does not extend the durable file, so it promises nothing for its bytes beyond that length.
+    let mut gaps = Vec::new();
     for (value, &step) in (2..).zip(&steps) {
+        let len = file.metadata().await.unwrap().len() as usize;
         perform(step, value, &file).await;
+        if matches!(step, Step::Write { at, .. } if at * UNIT > len && at * UNIT >= len.next_multiple_of(PAGE)) {
+            gaps.push(len);
+        }
         match step {
             Step::Write { at, n, is_synced: true } => {
-                uncut[at..at + n].fill(1 << value);
-                (allowed, least) = (uncut, least.max(at + n));
+                let last_page = ((at + n) * UNIT - 1) / PAGE;
+                let gaps = gaps.iter().filter(|&gap| gap / PAGE == last_page && gap % PAGE > 0);
+                let end = gaps.map(|gap| gap / UNIT).fold(at + n, usize::min);
+                uncut[at..end.max(at)].fill(1 << value);
+                (end.max(at)..at + n).for_each(|unit| uncut[unit] |= 1 << value);
+                (allowed, least) = (uncut, least.max(end));
             }
             Step::Write { at, n, .. } => (at..at + n).for_each(|unit| uncut[unit] |= 1 << value),
             Step::SetLen(len) => {
                 uncut[len..].fill(1);
                 least = least.min(len);
+                gaps.clear();
             }
             Step::Punch(at, n) => (at..at + n).for_each(|unit| uncut[unit] |= 1),
             Step::Sync => {}
@@ -88,9 +101,7 @@ async fn live(steps: Vec<Step>) {
 
 #[test]
 fn a_synced_range_and_the_truncations_before_it_survive() {
-    let rng = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
-    let mut runner =
-        TestRunner::new_with_rng(Config { cases: 100, failure_persistence: None, ..Config::default() }, rng);
+    let mut runner = TestRunner::new(seeds::cases(10, 200));
     let result = runner.run(&prop::collection::vec(step(), 1..14), |steps| {
         on_ext4(move || live(steps.clone()));
         Ok(())

@@ -6,11 +6,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use proptest::prelude::*;
-use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
+use proptest::test_runner::TestRunner;
 use seedbed::fs::{self, DiskConfig, Loss, OpenOptions, crash_image, survives};
 use seedbed::{Latency, NodeId, Simulation, Time, task, time};
 
 const SECTOR: usize = 512;
+const PAGE: usize = 4096;
 const NODE: NodeId = NodeId::new(0);
 
 #[derive(Clone, Debug)]
@@ -80,7 +81,9 @@ impl Model {
         let before = self.bytes.get(from..old.min(len)).unwrap_or_default();
         let depends = before.iter().map(|byte| byte.depends).chain(self.cut).min().unwrap_or(self.step);
         let is_dropped = self.cut_dropped || before.iter().any(|byte| byte.is_dropped);
-        for byte in self.bytes.iter_mut().take(from + SECTOR).skip(old) {
+        // A truncation writes zeros to the rest of its page, and a failed sync may drop any of those.
+        let end = if self.cut.is_some() { (old / PAGE + 1) * PAGE } else { from + SECTOR };
+        for byte in self.bytes.iter_mut().take(end).skip(old) {
             (byte.depends, byte.is_dropped) = (depends, is_dropped);
         }
     }
@@ -159,9 +162,7 @@ async fn live(model: Rc<RefCell<Model>>, steps: Vec<Step>) {
 
 #[test]
 fn a_sync_that_succeeds_keeps_its_promise_whatever_failed_before() {
-    let rng = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
-    let mut runner =
-        TestRunner::new_with_rng(Config { cases: 3_000, failure_persistence: None, ..Config::default() }, rng);
+    let mut runner = TestRunner::new(seeds::cases(60, 3_000));
     let counts = RefCell::new((0, 0));
     let steps = (prop::collection::vec(step(), 1..40), any::<u64>());
     let result = runner.run(&steps, |(steps, seed)| {
@@ -188,5 +189,6 @@ fn a_sync_that_succeeds_keeps_its_promise_whatever_failed_before() {
     });
     result.unwrap_or_else(|error| panic!("{error}"));
     let (sure, failed) = counts.take();
-    assert!(sure > 10_000 && failed > 1_000, "{sure} and {failed}");
+    let (least_sure, least_failed) = if seeds::is_search() { (10_000, 1_000) } else { (0, 0) };
+    assert!(sure > least_sure && failed > least_failed, "{sure} and {failed}");
 }

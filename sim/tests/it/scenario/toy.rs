@@ -138,7 +138,13 @@ pub(crate) async fn server(params: Rc<Params>) {
             let _ = rpc::send::<Toy>(next, &Ask::Gossip { round });
         }
     });
-    let log = fs::OpenOptions::new().read(true).write(true).create(true).truncate(true).open("log").await.unwrap();
+    let log = loop {
+        match fs::OpenOptions::new().read(true).write(true).create(true).truncate(true).open("log").await {
+            Ok(log) => break log,
+            // A node may boot on a disk that is full or failing.
+            Err(_) => time::sleep(Duration::from_millis(100)).await,
+        }
+    };
     let _ = fs::sync_dir("").await;
     let mut calls = rpc::Server::<Toy>::bind(1).unwrap();
     loop {
