@@ -438,7 +438,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { cases: 3_000, failure_persistence: None, ..ProptestConfig::default() })]
+        #![proptest_config(seeds::cases(300, 20_000))]
 
         #[test]
         fn the_verdict_is_that_of_the_definitions(

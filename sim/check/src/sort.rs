@@ -48,6 +48,8 @@ mod tests {
     use proptest::prelude::*;
 
     proptest! {
+        #![proptest_config(seeds::cases(32, 1_000))]
+
         #[test]
         fn the_order_is_that_of_the_standard_stable_sort(mut items in prop::collection::vec((0..9_u8, any::<u8>()), 0..40)) {
             let mut expected = items.clone();

@@ -153,6 +153,8 @@ macro_rules! watched {
 }
 
 proptest! {
+    #![proptest_config(seeds::cases(32, 1_000))]
+
     #[test]
     fn a_watch_does_what_tokios_does(steps in prop::collection::vec(step(), 1..40)) {
         prop_assert_eq!(watched!(seedbed::sync::watch, &steps), watched!(tokio::sync::watch, &steps));

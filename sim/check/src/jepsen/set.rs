@@ -183,7 +183,8 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { cases: 5_000, failure_persistence: None, ..ProptestConfig::default() })]
+        #![proptest_config(seeds::cases(200, 20_000))]
+
         #[test]
         fn the_search_agrees_and_finds_the_violation_among_the_witnesses(mut all in prop::collection::vec(operation(), 1..9)) {
             let is_violated = |all: &Operations| matches!(check::<Set>(all, 100_000), Linearizability::Violation(_));

@@ -256,7 +256,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+        #![proptest_config(seeds::cases(10, 1_000))]
 
         #[test]
         fn a_set_is_found_exactly_if_one_with_the_same_completed_and_no_more_pending_ones_was_there(

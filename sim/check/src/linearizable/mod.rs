@@ -312,6 +312,4 @@ impl Found {
 }
 
 #[cfg(test)]
-mod pending;
-#[cfg(test)]
 mod tests;

@@ -155,6 +155,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(seeds::cases(32, 1_000))]
+
         #[test]
         fn decodes_what_it_encoded(value in message()) {
             let bytes = encode(&value).unwrap();

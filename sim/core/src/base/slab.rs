@@ -198,7 +198,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+        #![proptest_config(seeds::cases(32, 1_000))]
 
         /// Every fourth operation removes; the ids of removed values stay in the pool and must find nothing.
         #[test]

@@ -105,7 +105,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+        #![proptest_config(seeds::cases(32, 1_000))]
 
         #[test]
         fn it_never_goes_back_and_wakes_nobody_early(

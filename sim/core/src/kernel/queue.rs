@@ -269,6 +269,8 @@ mod tests {
     use crate::base::slab::Slab;
 
     proptest! {
+        #![proptest_config(seeds::cases(32, 1_000))]
+
         /// Compares the queue with an ordered map, with more entries than the list holds and with fewer.
         #[test]
         fn events_come_up_by_time_then_priority_then_order(

@@ -175,6 +175,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(seeds::cases(32, 1_000))]
+
         #[test]
         fn it_is_read_as_it_was_written(values in prop::collection::vec(any::<u64>(), 0..200)) {
             use bincode::Options;

@@ -1,87 +1,128 @@
-//! Crash consistency: what a crash may leave of unsynced data. Over many seeds, each allowed outcome occurs, and no
-//! other.
+//! Crash consistency: what a crash may leave of unsynced data. Each allowed outcome occurs, and no other.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
+use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use seedbed::fault::Fault;
 use seedbed::fs::{self, CrashImage, DiskConfig, DiskPatch, File, Loss, OpenOptions, crash_image, durable_bytes};
-use seedbed::{Latency, NodeId, Sim, Simulation, Time, node, simulate, task, time};
+use seedbed::{Latency, Sim, Simulation, Time, node, simulate, task, time};
 
+/// The seeds of a whole search, and those of a sample.
 const SEEDS: u64 = 1_000;
+const FEW: u64 = 25;
 const SECTOR: usize = 512;
 
 pub(super) fn ms(n: u64) -> Duration {
     Duration::from_millis(n)
 }
 
-/// What was found after the crash, and in how many of the seeds.
-pub(super) type Found = BTreeMap<String, u64>;
+/// The code of a node, which returns what it has found if it has looked.
+type Code = Arc<dyn Fn() -> Pin<Box<dyn Future<Output = Option<String>>>> + Send + Sync>;
 
-/// Runs `first`, crashes after 100 ms, and runs `look` in the next incarnation.
-pub(super) fn after_crash(
-    first: impl AsyncFn() + Copy + Send + 'static,
-    look: impl AsyncFn() -> String + Copy + Send + 'static,
-) -> Found {
-    after_crash_of(first, look, |_, _| {})
-}
-
-pub(super) fn after_crash_of(
-    first: impl AsyncFn() + Copy + Send + 'static,
-    look: impl AsyncFn() -> String + Copy + Send + 'static,
-    before: impl Fn(&Sim, NodeId) + Copy + Send,
-) -> Found {
-    after_crash_on(DiskConfig::default(), first, look, before)
-}
-
-pub(super) fn after_crash_on(
+/// An experiment in which a node writes, crashes after 100 ms, and looks at its disk in the next incarnation.
+pub(super) struct Crash {
     disk: DiskConfig,
-    first: impl AsyncFn() + Copy + Send + 'static,
-    look: impl AsyncFn() -> String + Copy + Send + 'static,
-    before: impl Fn(&Sim, NodeId) + Copy + Send,
-) -> Found {
-    let mut all = Found::new();
-    for seed in 0..SEEDS {
-        let run = Simulation::builder()
-            .seed(seed)
-            .disks(DiskConfig { sync: Latency::Constant(Time::new(ms(10))), ..disk })
-            .build()
-            .unwrap()
-            .run(move |sim| {
-                let found = Rc::new(RefCell::new(None));
-                let log = found.clone();
-                let node = sim.node("a", move || {
-                    let log = log.clone();
-                    async move {
-                        if node::incarnation() == 1 {
-                            return first().await;
-                        }
-                        let found = look().await;
-                        *log.borrow_mut() = Some(found);
-                    }
-                });
-                before(sim, node);
-                sim.run_for(ms(100));
-                sim.crash(node);
-                sim.boot(node);
-                sim.run_for(ms(100));
-                found.take()
-            });
-        let run = run.unwrap();
-        assert_eq!(run.failures, []);
-        *all.entry(run.value.expect("it looked")).or_default() += 1;
+    code: Code,
+    /// Other properties of the disk between 50 and 80 ms. The crash then comes at 180 ms.
+    patch: Option<DiskPatch>,
+}
+
+/// Runs `first` before the crash, and `look` after it.
+pub(super) fn after_crash(
+    first: impl AsyncFn() + Copy + Send + Sync + 'static,
+    look: impl AsyncFn() -> String + Copy + Send + Sync + 'static,
+) -> Crash {
+    let code: Code = Arc::new(move || {
+        Box::pin(async move {
+            if node::incarnation() > 1 {
+                return Some(look().await);
+            }
+            first().await;
+            None
+        })
+    });
+    Crash { disk: DiskConfig::default(), code, patch: None }
+}
+
+impl Crash {
+    pub(super) fn with_unit(self, atomic: u16) -> Crash {
+        Crash { disk: DiskConfig { atomic, ..self.disk }, ..self }
     }
-    all
+
+    pub(super) fn with_failing_syncs(self) -> Crash {
+        Crash { patch: Some(DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() }), ..self }
+    }
+
+    fn with_lying_syncs(self) -> Crash {
+        Crash { patch: Some(DiskPatch { lying_sync: Some(true), ..DiskPatch::default() }), ..self }
+    }
+
+    /// What the node finds after the crash.
+    pub(super) fn outcome(&self, seed: u64) -> String {
+        let disk = DiskConfig { sync: Latency::Constant(Time::new(ms(10))), ..self.disk };
+        let run = Simulation::builder().seed(seed).disks(disk).build().unwrap().run(|sim| {
+            let found = Rc::new(RefCell::new(None));
+            let (log, code) = (found.clone(), self.code.clone());
+            let node = sim.node("a", move || {
+                let (log, code) = (log.clone(), code());
+                async move { drop(log.replace(code.await)) }
+            });
+            if let Some(patch) = self.patch {
+                sim.run_for(ms(50));
+                let _injected = sim.inject(Fault::Disk { nodes: vec![node], set: Box::new(patch) });
+                sim.run_for(ms(30));
+            }
+            sim.run_for(ms(100));
+            sim.crash(node);
+            sim.boot(node);
+            sim.run_for(ms(100));
+            found.take()
+        });
+        let run = run.unwrap();
+        assert_eq!(run.failures, [], "seed {seed}");
+        run.value.expect("it looked")
+    }
+
+    /// The outcomes of a sample of seeds, and how often each occurred.
+    pub(super) fn sample(&self) -> BTreeMap<String, u64> {
+        let mut found = BTreeMap::new();
+        for seed in seeds::sample(FEW, SEEDS) {
+            *found.entry(self.outcome(seed)).or_default() += 1;
+        }
+        found
+    }
+
+    /// The percentage of each outcome, from enough seeds to be exact to about one point. Only a search has the time.
+    pub(super) fn percentages(&self) -> BTreeMap<String, f64> {
+        let mut found = BTreeMap::new();
+        for seed in seeds::sample(0, 10_000) {
+            *found.entry(self.outcome(seed)).or_default() += 0.01;
+        }
+        found
+    }
+
+    /// All of these happen.
+    #[track_caller]
+    pub(super) fn may_leave(&self, outcomes: &[&str]) {
+        seeds::reach(outcomes, SEEDS, |seed| [self.outcome(seed)]);
+    }
+
+    /// Some outcome of this kind happens.
+    #[track_caller]
+    pub(super) fn may_leave_some(&self, kind: &str, is_of_kind: impl Fn(&str) -> bool) {
+        seeds::find(kind, SEEDS, |seed| is_of_kind(&self.outcome(seed)).then_some(()));
+    }
 }
 
 /// All of these happen, and nothing else.
 #[track_caller]
-pub(super) fn exactly(found: &Found, expected: &[&str]) {
-    let expected: Vec<&str> = std::collections::BTreeSet::from_iter(expected.iter().copied()).into_iter().collect();
-    assert_eq!(found.keys().collect::<Vec<_>>(), expected, "{found:?}");
+pub(super) fn exactly(crash: &Crash, outcomes: &[&str]) {
+    seeds::exactly(outcomes, FEW, SEEDS, |seed| [crash.outcome(seed)]);
 }
 
 pub(super) async fn put(path: &str, data: &[u8]) -> File {
@@ -151,9 +192,9 @@ fn a_rename_without_a_sync_may_leave_an_empty_file() {
         fs::rename("new", "f").await.unwrap();
     };
     let found = after_crash(first, async || text("f").await);
-    assert!(["old", "", "NEW", "..."].iter().all(|outcome| found.contains_key(*outcome)), "{found:?}");
-    let is_strange = |outcome: &&String| !outcome.is_empty() && outcome.as_str() != "NEW" && outcome.as_str() != "...";
-    assert!(found.keys().filter(is_strange).any(|outcome| outcome != "old"), "garbage, too: {found:?}");
+    let usual = ["old", "", "NEW", "..."];
+    found.may_leave(&usual);
+    found.may_leave_some("garbage", |outcome| !usual.contains(&outcome));
     // Directory entries and data are independent: the new file may still be at its old path.
     let both = after_crash(first, async || format!("{:?}", super::names::sorted("").await.unwrap()));
     exactly(&both, &[r#"["f", "new"]"#, r#"["f"]"#]);
@@ -232,9 +273,8 @@ fn a_tail_that_was_not_synced_may_be_missing_zero_or_garbage() {
         file.append(&[b'B'; 2 * SECTOR]).await.unwrap();
     };
     let found = after_crash(first, async || look("f").await);
-    for outcome in ["A", "ABB", "AB", "A..", "AB.", "A.B", "A?B", "AOB"] {
-        assert!(found.contains_key(outcome), "{outcome} in {found:?}");
-    }
+    found.may_leave(&["A", "ABB", "AB", "A..", "AB.", "A.B", "A?B", "AOB"]);
+    let found = found.sample();
     assert!(found.keys().all(|outcome| outcome.starts_with('A') && outcome.len() <= 3), "{found:?}");
 }
 
@@ -257,9 +297,7 @@ fn a_sector_may_be_as_it_was_in_the_middle() {
         }
     };
     let found = after_crash(first, async || text("log").await);
-    for outcome in ["", "one two tri ", "one two ....", "one ........", "............"] {
-        assert!(found.contains_key(outcome), "{outcome:?} in {found:?}");
-    }
+    found.may_leave(&["", "one two tri ", "one two ....", "one ........", "............"]);
 }
 
 #[test]
@@ -272,8 +310,11 @@ fn writes_come_through_in_any_order_and_in_order_too() {
     };
     let found = after_crash(first, async || look("f").await);
     exactly(&found, &["AAA", "AAD", "ACA", "ACD", "BAA", "BAD", "BCA", "BCD"]);
-    let in_order = ["AAA", "BAA", "BCA", "BCD"].iter().map(|outcome| found[*outcome]).sum::<u64>();
-    assert!(in_order > SEEDS / 2, "{found:?}");
+    if seeds::is_search() {
+        let found = found.sample();
+        let in_order = ["AAA", "BAA", "BCA", "BCD"].iter().map(|outcome| found[*outcome]).sum::<u64>();
+        assert!(in_order > SEEDS / 2, "{found:?}");
+    }
 }
 
 #[test]
@@ -353,16 +394,6 @@ fn a_sync_that_nobody_waits_for_makes_nothing_certain() {
     exactly(&after_crash(first, async || look("f").await), &["B"]);
 }
 
-/// The disk of a node gets other properties for good.
-pub(super) fn patched(patch: DiskPatch) -> impl Fn(&Sim, NodeId) + Copy + Send {
-    move |sim, node| {
-        sim.run_for(ms(50));
-        let injected = sim.inject(Fault::Disk { nodes: vec![node], set: Box::new(patch) });
-        sim.run_for(ms(30));
-        drop(injected);
-    }
-}
-
 /// A sync fails, the next one succeeds, and a file says what the cache showed in between.
 async fn first_fails() {
     let file = durable("f", &[b'A'; 2 * SECTOR]).await;
@@ -380,9 +411,8 @@ async fn first_fails() {
 
 #[test]
 fn after_a_failed_sync_the_data_is_gone_though_the_next_one_succeeds() {
-    let fails = patched(DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() });
-    let found =
-        after_crash_of(first_fails, async || format!("{} then {}", text("cached").await, look("f").await), fails);
+    let look = async || format!("{} then {}", text("cached").await, look("f").await);
+    let found = after_crash(first_fails, look).with_failing_syncs();
     exactly(&found, &["BB then AA", "BB then AB", "BB then BA", "AA then AA", "AB then AB", "BA then BA"]);
 }
 
@@ -401,20 +431,18 @@ fn what_a_failed_sync_dropped_is_durable_when_it_was_written_again() {
         file.set_len(4 * SECTOR as u64).await.unwrap();
         file.sync_all().await.unwrap();
     };
-    let patch = DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() };
-    exactly(&after_crash_of(first, async || look("f").await, patched(patch)), &["BBC."]);
+    exactly(&after_crash(first, async || look("f").await).with_failing_syncs(), &["BBC."]);
 }
 
 #[test]
 fn after_a_sync_that_lied_an_honest_one_makes_all_durable() {
-    let lie = patched(DiskPatch { lying_sync: Some(true), ..DiskPatch::default() });
     let first = async || {
         let file = durable("f", &[b'A'; SECTOR]).await;
         time::sleep(ms(30)).await;
         file.write_all_at(&[b'B'; SECTOR], 0).await.unwrap();
         file.sync_all().await.unwrap();
     };
-    exactly(&after_crash_of(first, async || look("f").await, lie), &["A", "B"]);
+    exactly(&after_crash(first, async || look("f").await).with_lying_syncs(), &["A", "B"]);
     let first = async || {
         let file = durable("f", &[b'A'; SECTOR]).await;
         time::sleep(ms(30)).await;
@@ -423,7 +451,7 @@ fn after_a_sync_that_lied_an_honest_one_makes_all_durable() {
         time::sleep(ms(20)).await;
         file.sync_all().await.unwrap();
     };
-    exactly(&after_crash_of(first, async || look("f").await, lie), &["B"]);
+    exactly(&after_crash(first, async || look("f").await).with_lying_syncs(), &["B"]);
 }
 
 /// Crash images of one moment: the durable data, the cached data, and drawn outcomes.

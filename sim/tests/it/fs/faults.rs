@@ -292,7 +292,7 @@ fn a_disk_that_lies_loses_what_it_said_was_durable() {
 
 #[test]
 fn rot_is_read_until_the_sector_is_written_again() {
-    for seed in 0..20 {
+    for seed in seeds::sample(2, 20) {
         simulate(seed, |sim| {
             let world = World::new(sim);
             assert_eq!(world.window(contents), "right");
@@ -398,15 +398,13 @@ fn after_going_astray(seed: u64, sectors: usize, new: u8) -> (Vec<u8>, Vec<bool>
 
 #[test]
 fn a_misdirected_sector_lands_in_any_place_but_its_own() {
-    let mut hit = BTreeSet::new();
-    for seed in 0..100 {
+    seeds::exactly(&["1", "2", "3"], 5, 100, |seed| {
         let (found, damaged) = after_going_astray(seed, 4, 2);
         let at = found.iter().position(|&byte| byte == 2).expect("it landed somewhere");
-        hit.insert(at);
         assert_eq!(found.iter().filter(|&&byte| byte == 1).count(), 3);
         assert_eq!(damaged, (0..4).map(|i| i == 0 || i == at).collect::<Vec<_>>());
-    }
-    assert_eq!(hit, BTreeSet::from([1, 2, 3]));
+        [at.to_string()]
+    });
     // Without another sector to hit, the write is lost.
     assert_eq!(after_going_astray(1, 1, 2), (vec![1], vec![true]));
 }

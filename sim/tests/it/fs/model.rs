@@ -12,7 +12,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use proptest::prelude::*;
-use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use seedbed::Simulation;
 use seedbed::fs::{self, DiskConfig, File, FileSystem, OpenOptions};
 
@@ -278,7 +277,7 @@ struct World {
     model: Option<Model>,
     steps: VecDeque<Step>,
     done: u64,
-    kinds: BTreeMap<&'static str, u64>,
+    kinds: BTreeSet<&'static str>,
 }
 
 /// One incarnation: looks at what the crash before left, and goes on until the next.
@@ -288,7 +287,7 @@ async fn live(world: Rc<RefCell<World>>, rules: Rules) {
         let world = &mut *world.borrow_mut();
         if let Some(model) = &world.model {
             let kinds = model.judge(&found, rules).unwrap_or_else(|wrong| panic!("{wrong}\n{model:?}\n{found:?}"));
-            kinds.into_iter().for_each(|kind| *world.kinds.entry(kind).or_default() += 1);
+            world.kinds.extend(kinds);
         }
         world.model = Some(Model::of(&found));
     }
@@ -328,51 +327,42 @@ async fn live(world: Rc<RefCell<World>>, rules: Rules) {
     }
 }
 
-/// Runs random steps. Returns how often each kind of outcome was seen.
-fn kinds_seen(cases: u32, rules: Rules) -> BTreeMap<&'static str, u64> {
-    let kinds: RefCell<BTreeMap<&'static str, u64>> = RefCell::default();
-    let config = Config { cases, failure_persistence: None, ..Config::default() };
-    let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[rules.atomic as u8; 32]);
-    let mut runner = TestRunner::new_with_rng(config, rng);
-    let steps = (prop::collection::vec(step(), 1..60), any::<u64>());
-    let result = runner.run(&steps, |(mut steps, seed)| {
-        steps.push(Step::Crash);
-        let crashes = steps.iter().filter(|step| matches!(step, Step::Crash)).count();
-        let run = Simulation::builder()
-            .seed(seed)
-            .disks(DiskConfig { model: rules.model, atomic: rules.atomic as u16, ..DiskConfig::default() })
-            .build()
-            .unwrap()
-            .run(move |sim| {
-                let world = Rc::new(RefCell::new(World { steps: steps.into(), ..World::default() }));
-                let inner = world.clone();
-                let node = sim.node("a", move || live(inner.clone(), rules));
-                for _ in 0..crashes {
-                    sim.run_for(Duration::from_secs(1));
-                    world.borrow_mut().steps.pop_front();
-                    sim.crash(node);
-                    sim.boot(node);
-                }
-                sim.run_for(Duration::from_secs(1));
-                let world = &mut *world.borrow_mut();
-                (world.steps.len(), std::mem::take(&mut world.kinds))
-            });
-        let run = run.unwrap();
-        prop_assert_eq!(run.failures, vec![]);
-        prop_assert_eq!(run.value.0, 0, "the node stopped before the end");
-        for (kind, n) in run.value.1 {
-            *kinds.borrow_mut().entry(kind).or_default() += n;
+/// Runs steps with a seed, and returns the kinds of outcome that the crashes had.
+fn run(rules: Rules, (mut steps, seed): (Vec<Step>, u64)) -> BTreeSet<&'static str> {
+    steps.push(Step::Crash);
+    let crashes = steps.iter().filter(|step| matches!(step, Step::Crash)).count();
+    let disks = DiskConfig { model: rules.model, atomic: rules.atomic as u16, ..DiskConfig::default() };
+    let run = Simulation::builder().seed(seed).disks(disks).build().unwrap().run(move |sim| {
+        let world = Rc::new(RefCell::new(World { steps: steps.into(), ..World::default() }));
+        let inner = world.clone();
+        let node = sim.node("a", move || live(inner.clone(), rules));
+        for _ in 0..crashes {
+            sim.run_for(Duration::from_secs(1));
+            world.borrow_mut().steps.pop_front();
+            sim.crash(node);
+            sim.boot(node);
         }
-        Ok(())
+        sim.run_for(Duration::from_secs(1));
+        let world = &mut *world.borrow_mut();
+        (world.steps.len(), std::mem::take(&mut world.kinds))
     });
-    result.unwrap_or_else(|error| panic!("{error}"));
-    kinds.take()
+    let run = run.unwrap();
+    assert_eq!(run.failures, []);
+    let (steps_left, kinds) = run.value;
+    assert_eq!(steps_left, 0, "the node stopped before the end");
+    kinds
+}
+
+/// Judges a sample of `all` random cases by the model, and shows that each of `kinds` occurs.
+fn check(rules: Rules, all: u64, kinds: &[&str]) {
+    let case = (prop::collection::vec(step(), 1..60), any::<u64>());
+    proptest!(seeds::cases(all / 100, all), |(case in &case)| drop(run(rules, case)));
+    seeds::reach(kinds, all, |seed| run(rules, seeds::draw(&case, seed)));
 }
 
 #[test]
 fn a_crash_leaves_what_the_model_allows_and_everything_that_it_allows() {
-    let kinds = kinds_seen(12_000, Rules { model: FileSystem::Posix, atomic: SECTOR });
-    for kind in [
+    let kinds = [
         "a sector is kept",
         "a sector is lost",
         "a sector from the middle",
@@ -386,19 +376,16 @@ fn a_crash_leaves_what_the_model_allows_and_everything_that_it_allows() {
         "a name is lost",
         "a rename is kept",
         "a rename is lost",
-    ] {
-        assert!(kinds.get(kind).is_some_and(|&n| n >= 20), "{kind} in {kinds:?}");
-    }
+    ];
+    check(Rules { model: FileSystem::Posix, atomic: SECTOR }, 12_000, &kinds);
 }
 
 #[test]
 fn other_units_and_file_systems_leave_what_their_models_allow() {
     for atomic in [1, 8, 4096] {
-        let kinds = kinds_seen(2000, Rules { model: FileSystem::Posix, atomic });
-        assert!(kinds["a sector is kept"] >= 20 && kinds["a sector is lost"] >= 20, "{atomic}: {kinds:?}");
+        check(Rules { model: FileSystem::Posix, atomic }, 2_000, &["a sector is kept", "a sector is lost"]);
     }
     for model in [FileSystem::Ext4, FileSystem::Btrfs] {
-        let kinds = kinds_seen(1000, Rules { model, atomic: SECTOR });
-        assert!(kinds["zeros"] >= 20 && kinds["a name is lost"] >= 20, "{model:?}: {kinds:?}");
+        check(Rules { model, atomic: SECTOR }, 2_000, &["zeros", "a name is lost"]);
     }
 }

@@ -210,7 +210,8 @@ fn has_two_errors(from: &str, to: &str) -> bool {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(seeds::cases(20, 400))]
+
     #[test]
     fn a_simulated_disk_does_what_the_host_does(steps in prop::collection::vec(step(), 1..150)) {
         let root = tempfile::tempdir().unwrap();

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use proptest::prelude::*;
-use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
+use proptest::test_runner::TestRunner;
 use seedbed::fs::{self, CrashImage, DiskConfig, File, Loss, OpenOptions, crash_image, survives};
 use seedbed::{Latency, NodeId, Sim, Simulation, Time, simulate, task, time};
 
@@ -155,9 +155,7 @@ fn run(steps: Vec<Step>, seed: u64, looks: bool) -> (u128, Counts) {
 
 #[test]
 fn what_is_certain_is_in_every_crash_image_and_what_is_not_is_missing_in_some() {
-    let rng = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
-    let mut runner =
-        TestRunner::new_with_rng(Config { cases: 400, failure_persistence: None, ..Config::default() }, rng);
+    let mut runner = TestRunner::new(seeds::cases(20, 1_000));
     let counts: RefCell<Counts> = RefCell::default();
     let steps = (prop::collection::vec(step(), 1..50), any::<u64>());
     let result = runner.run(&steps, |(steps, seed)| {
@@ -168,8 +166,11 @@ fn what_is_certain_is_in_every_crash_image_and_what_is_not_is_missing_in_some() 
     });
     result.unwrap_or_else(|error| panic!("{error}"));
     let [certain, uncertain, too_careful] = counts.take();
-    assert!(certain > 1_000 && uncertain > 1_000, "{certain} and {uncertain}");
-    assert!(too_careful * 100 < uncertain, "{too_careful} of {uncertain} were certain");
+    assert!(certain > 0 && uncertain > 0, "{certain} and {uncertain}");
+    if seeds::is_search() {
+        assert!(certain > 2_500 && uncertain > 2_500, "{certain} and {uncertain}");
+        assert!(too_careful * 100 < uncertain, "{too_careful} of {uncertain} were certain");
+    }
 }
 
 /// Whether all of `f` is certain, after each of the steps that a node does by the clock, one each 100 ms.

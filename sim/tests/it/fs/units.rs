@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use seedbed::fs::{self, DiskConfig, DiskPatch, File};
+use seedbed::fs::{self, File};
 use seedbed::{node, time};
 
-use super::crash::{Found, after_crash, after_crash_on, durable, exactly, look, patched, sectors, text};
+use super::crash::{Crash, after_crash, durable, exactly, look, sectors, text};
 
 const SECTOR: usize = 512;
 
-fn on(disk: DiskConfig, first: impl AsyncFn() + Copy + Send + 'static) -> Found {
-    after_crash_on(disk, first, async || look("f").await, |_, _| {})
+fn on(atomic: u16, first: impl AsyncFn() + Copy + Send + Sync + 'static) -> Crash {
+    after_crash(first, async || look("f").await).with_unit(atomic)
 }
 
 // ---- lengths -----------------------------------------------------------------------------------------------------
@@ -53,9 +53,8 @@ fn what_was_cut_off_is_not_back_when_the_file_grows_again() {
         file.append(&[b'C'; 2 * SECTOR]).await.unwrap();
     };
     let found = after_crash(first, async || look("f").await);
-    for outcome in ["AAA", "A", "AB", "ABC", "ABCC", "A.CC"] {
-        assert!(found.contains_key(outcome), "{outcome} in {found:?}");
-    }
+    found.may_leave(&["AAA", "A", "AB", "ABC", "ABCC", "A.CC"]);
+    let found = found.sample();
     // The sector behind the old end may hold what some other sector of the disk holds.
     let is_right = |outcome: &String| outcome.len() == 3 || !outcome.chars().skip(1).take(2).any(|c| c == 'A');
     assert!(found.keys().all(is_right), "either the length before the cut, or nothing that was cut off: {found:?}");
@@ -63,29 +62,24 @@ fn what_was_cut_off_is_not_back_when_the_file_grows_again() {
 
 // ---- units -------------------------------------------------------------------------------------------------------
 
-/// How many pieces of old and new bytes there are where a sector of As was overwritten with Bs.
-fn pieces(atomic: u16) -> BTreeSet<usize> {
+#[test]
+fn a_sector_is_torn_where_the_unit_is_smaller() {
     let overwritten = async || {
         let file = durable("f", &[b'A'; SECTOR]).await;
         file.write_all_at(&[b'B'; SECTOR], 0).await.unwrap();
     };
-    let disk = DiskConfig { atomic, ..DiskConfig::default() };
-    let found = after_crash_on(disk, overwritten, async || text("f").await, |_, _| {});
     let is_whole = |unit: &[u8]| unit.iter().all(|byte| *byte == unit[0]);
-    for outcome in found.keys() {
-        let units = outcome.as_bytes().chunks(usize::from(atomic).min(SECTOR));
-        assert!(units.clone().all(is_whole), "{atomic}: {outcome}");
-    }
-    found.keys().map(|outcome| outcome.as_bytes().chunk_by(|a, b| a == b).count()).collect()
-}
-
-#[test]
-fn a_sector_is_torn_where_the_unit_is_smaller() {
-    assert_eq!(pieces(512), BTreeSet::from([1]));
-    assert_eq!(pieces(4096), BTreeSet::from([1]));
-    for atomic in [1, 8] {
-        let pieces = pieces(atomic);
-        assert!(pieces.contains(&1) && pieces.contains(&2) && pieces.iter().any(|&n| n > 8), "{atomic}: {pieces:?}");
+    let pieces = |outcome: &str| outcome.as_bytes().chunk_by(|a, b| a == b).count();
+    for atomic in [1, 8, 512, 4096] {
+        let crash = after_crash(overwritten, async || text("f").await).with_unit(atomic);
+        for outcome in crash.sample().keys() {
+            assert!(outcome.as_bytes().chunks(atomic.into()).all(is_whole), "{atomic}: {outcome}");
+        }
+        crash.may_leave_some("one piece", |outcome| pieces(outcome) == 1);
+        if usize::from(atomic) < SECTOR {
+            crash.may_leave_some("two pieces", |outcome| pieces(outcome) == 2);
+            crash.may_leave_some("many pieces", |outcome| pieces(outcome) > 8);
+        }
     }
 }
 
@@ -99,10 +93,9 @@ fn a_page_is_not_torn_where_the_unit_is_a_page() {
     };
     let versions = ["AAAAAAAA", "BBBBAAAA", "BBBBBBBB"];
     let all: Vec<String> = versions.iter().flat_map(|first| versions.map(|second| [first, second].concat())).collect();
-    let found = on(DiskConfig { atomic: 4096, ..DiskConfig::default() }, overwritten);
-    exactly(&found, &all.iter().map(String::as_str).collect::<Vec<_>>());
-    let found = on(DiskConfig::default(), overwritten);
-    assert!(found.keys().any(|outcome| !all.contains(outcome)), "sectors are torn: {found:?}");
+    let all: Vec<&str> = all.iter().map(String::as_str).collect();
+    exactly(&on(4096, overwritten), &all);
+    on(512, overwritten).may_leave_some("a torn page", |outcome| !all.contains(&outcome));
 }
 
 #[test]
@@ -116,10 +109,14 @@ fn a_whole_page_may_keep_any_version_that_it_had() {
         assert_eq!(BTreeSet::from_iter(states.iter().map(|state| sectors(state.read("f").unwrap()))).len(), 5);
     };
     let versions = ["AAAAAAAA", "BAAAAAAA", "CCCCCCCC", "DDDDDDDD", "EEEEEEEE"];
-    for atomic in [512, 4096] {
-        let found = on(DiskConfig { atomic, ..DiskConfig::default() }, overwritten);
-        assert!(versions.iter().all(|version| found[*version] >= 20), "{atomic}: {found:?}");
-        assert_eq!(found.len() == versions.len(), atomic == 4096, "{atomic}: {found:?}");
+    exactly(&on(4096, overwritten), &versions);
+    on(512, overwritten).may_leave(&versions);
+    on(512, overwritten).may_leave_some("a torn page", |outcome| !versions.contains(&outcome));
+    if seeds::is_search() {
+        for atomic in [512, 4096] {
+            let found = on(atomic, overwritten).percentages();
+            assert!(versions.iter().all(|version| found[*version] >= 2.0), "{atomic}: {found:?}");
+        }
     }
 }
 
@@ -135,9 +132,10 @@ fn a_page_is_not_torn_although_its_sectors_forget_different_versions() {
         }
         assert_eq!(fs::crash_images(node::this(), 1000), None, "the list of states would be incomplete");
     };
-    let found = on(DiskConfig { atomic: 4096, ..DiskConfig::default() }, overwritten);
+    let found = on(4096, overwritten).sample();
     let was_cached = |page: &[u8]| [page[4], page[4] + 1].contains(&page[0]);
-    assert!(found.len() > 20 && found.keys().all(|page| was_cached(page.as_bytes())), "{found:?}");
+    assert!(found.keys().all(|page| was_cached(page.as_bytes())), "{found:?}");
+    assert!(found.len() > if seeds::is_search() { 20 } else { 1 }, "{found:?}");
 }
 
 #[test]
@@ -154,9 +152,12 @@ fn a_failed_sync_often_drops_whole_pages_or_everything() {
         let units = [(64 * SECTOR, "everything"), (8 * SECTOR, "pages"), (SECTOR, "sectors")];
         units.into_iter().find(|(size, _)| is_whole(*size)).unwrap().1.to_owned()
     };
-    let fails = patched(DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() });
-    let found = after_crash_on(DiskConfig::default(), first, kind, fails);
-    assert!(found.len() == 3 && found.values().all(|&seeds| seeds >= 200), "{found:?}");
+    let crash = after_crash(first, kind).with_failing_syncs();
+    crash.may_leave(&["everything", "pages", "sectors"]);
+    if seeds::is_search() {
+        let found = crash.percentages();
+        assert!(found.len() == 3 && found.values().all(|&percent| percent >= 20.0), "{found:?}");
+    }
 }
 
 #[test]
@@ -170,9 +171,7 @@ fn a_failed_sync_drops_whole_units() {
         let shown = fs::read("f").await.unwrap();
         assert!(shown.chunks(8 * SECTOR).all(|page| page.iter().all(|byte| *byte == page[0])), "torn");
     };
-    let fails = patched(DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() });
-    let disk = DiskConfig { atomic: 4096, ..DiskConfig::default() };
-    let found = after_crash_on(disk, first, async || look("f").await, fails);
+    let found = on(4096, first).with_failing_syncs();
     let (old, new) = ("A".repeat(8), "B".repeat(8));
     let all = [[&*old, &*old], [&*old, &*new], [&*new, &*old]].map(|pages| pages.concat());
     exactly(&found, &all.each_ref().map(|pages| &**pages));

@@ -34,14 +34,23 @@ fn run_with(program: &Program, seed: u64, share: f64, kinds: &[Kind]) -> (Simula
     (run, records.try_iter().collect())
 }
 
-/// The seeds below 40 with which a program prints a wrong result.
+fn fails(program: &Program, seed: u64, share: f64) -> bool {
+    run_with(program, seed, share, &[]).0.value != [RIGHT]
+}
+
+/// The seeds of a sample with which a program prints a wrong result.
 fn failing_seeds(program: &Program, share: f64) -> Vec<u64> {
-    (0..40).filter(|seed| run_with(program, *seed, share, &[]).0.value != [RIGHT]).collect()
+    seeds::sample(4, 100).filter(|seed| fails(program, *seed, share)).collect()
+}
+
+/// A seed with which a program prints a wrong result, if it has all breakpoints.
+fn failing_seed(program: &Program) -> u64 {
+    seeds::find("an update is lost", 40, |seed| fails(program, seed, 1.0).then_some(seed))
 }
 
 /// Checks that a program prints the right result, and has the same digest whenever the host's timer interrupts it.
 fn ends_and_repeats(program: &Program, share: f64) {
-    for seed in 0..2 {
+    for seed in seeds::sample(1, 4) {
         let [first, second] = [(); 2].map(|()| run_with(program, seed, share, &[]).0);
         assert_eq!((first.value, first.digest), (vec![RIGHT.to_owned()], second.digest), "{program:?}, seed {seed}");
     }
@@ -56,8 +65,11 @@ fn only_breakpoints_find_a_race_between_two_critical_sections() {
             if args[0] != "mutex" {
                 assert_eq!(failing_seeds(&program, 0.0), [0; 0], "{program:?}");
             }
-            let [few, all] = [0.02, 1.0].map(|share| failing_seeds(&program, share).len());
-            assert!(few < all, "{program:?}: {few} and {all} seeds fail");
+            failing_seed(&program);
+            if seeds::is_search() {
+                let [few, all] = [0.02, 1.0].map(|share| failing_seeds(&program, share).len());
+                assert!(few < all, "{program:?}: {few} and {all} seeds fail");
+            }
         }
         assert_eq!(failing_seeds(&subject.arg("correct"), 1.0), [0; 0]);
     }
@@ -67,7 +79,7 @@ fn only_breakpoints_find_a_race_between_two_critical_sections() {
 fn a_preemption_in_a_library_is_told_by_the_line_of_its_caller_and_changes_no_digest() {
     let [subject, _] = c_subjects("told");
     let program = subject.arg("mutex");
-    let seed = failing_seeds(&program, 1.0)[0];
+    let seed = failing_seed(&program);
     let (traced, records) = run_with(&program, seed, 1.0, &[Kind::Preempt]);
     let is_in_mutex = |text: &str| text.contains("threads.c:") && text.contains("pthread_mutex_");
     assert!(records.iter().any(|record| is_in_mutex(&record.text)), "{records:#?}");
@@ -116,7 +128,7 @@ fn go_frame(comment: &str, function: &str) -> String {
 fn go_races_are_found_and_told_by_their_lines_in_stripped_files_too() {
     for subject in go_subjects("races") {
         let program = subject.clone().arg("races");
-        let seeds = failing_seeds(&program, 1.0);
+        let seeds = Vec::from_iter((0..40).filter(|seed| fails(&program, *seed, 1.0)));
         let records = seeds.iter().flat_map(|seed| run_with(&program, *seed, 1.0, &[Kind::Preempt]).1);
         let texts = Vec::from_iter(records.map(|record| record.text));
         let frame = go_frame("A preemption here", "main.races.func1");

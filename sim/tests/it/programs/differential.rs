@@ -191,44 +191,53 @@ impl Scripts {
     }
 }
 
-/// Compares the first scripts of a family, and checks what they reach.
-fn agree(family: &'static str, count: u64, coverage: &Coverage) {
-    let share = |thread: usize| -> Result<String, _> {
-        let firsts = (0..count).step_by(BATCH as usize).skip(thread).step_by(THREADS);
-        firsts.map(|first| Scripts { family, numbers: first..first + BATCH, skipped: Vec::new() }.compare()).collect()
+/// Compares scripts of a family.
+fn agree(family: &'static str, numbers: Range<u64>) {
+    let share = |thread: usize| {
+        let firsts = numbers.clone().step_by(BATCH as usize).skip(thread).step_by(THREADS);
+        let batch =
+            |first: u64| Scripts { family, numbers: first..numbers.end.min(first + BATCH), skipped: Vec::new() };
+        firsts.map(batch).find_map(|scripts| scripts.compare().err())
     };
     let shares = std::thread::scope(|scope| {
         let threads: [_; THREADS] = std::array::from_fn(|thread| scope.spawn(move || share(thread)));
         threads.map(|thread| thread.join().unwrap())
     });
-    let (mut lines, mut differences) = (String::new(), String::new());
-    for share in shares {
-        match share {
-            Ok(agreed) => lines += &agreed,
-            Err((script, sides)) => differences += &script.shrink(sides),
-        }
-    }
+    let differences: String = shares.into_iter().flatten().map(|(script, sides)| script.shrink(sides)).collect();
     assert!(differences.is_empty(), "{differences}");
-    for (call, results) in coverage {
-        let calls = lines.lines().filter(|line| line[3..].starts_with(call));
-        let found: Vec<&str> = calls.filter_map(|line| Some(line.split_once(" = ")?.1)).collect();
-        results.iter().for_each(|result| assert!(found.contains(result), "no script reaches {call}..) = {result}"));
-    }
+}
+
+/// Compares a sample of the scripts of a family, and a script for each result that they must reach.
+fn check(family: &'static str, coverage: &Coverage) {
+    agree(family, seeds::sample(10, 400));
+    let outcome = |call: &str, result: &str| format!("{call}..) = {result}");
+    let required = coverage.iter().flat_map(|(call, results)| results.iter().map(|result| outcome(call, result)));
+    let required: Vec<String> = required.collect();
+    seeds::reach(&Vec::from_iter(required.iter().map(String::as_str)), 400, |number| {
+        let script = Scripts { family, numbers: number..number + 1, skipped: Vec::new() };
+        let transcript = script.compare().unwrap_or_else(|(script, sides)| panic!("{}", script.shrink(sides)));
+        let mut reached = Vec::new();
+        for (call, result) in transcript.lines().filter_map(|line| line[3..].split_once(" = ")) {
+            let starts = coverage.iter().filter(|(start, _)| call.starts_with(start));
+            reached.extend(starts.map(|(start, _)| outcome(start, result)));
+        }
+        reached
+    });
 }
 
 #[test]
 fn sockets_pipes_and_epoll_agree_with_linux() {
-    agree("streams", 400, STREAMS);
+    check("streams", STREAMS);
 }
 
 #[test]
 fn files_and_directories_agree_with_linux() {
-    agree("files", 200, FILES);
+    check("files", FILES);
 }
 
 #[test]
 fn unix_sockets_agree_with_linux() {
-    agree("unix", 200, UNIX);
+    check("unix", UNIX);
 }
 
 /// The family of scripts on UDP that this host can run.
@@ -238,35 +247,35 @@ fn udp() -> &'static str {
 
 #[test]
 fn udp_agrees_with_linux() {
-    agree(udp(), 200, UDP);
+    check(udp(), UDP);
 }
 
 #[test]
 fn signals_agree_with_linux() {
-    agree("signals", 200, SIGNALS);
+    check("signals", SIGNALS);
 }
 
 #[test]
 fn mappings_agree_with_linux() {
-    agree("mappings", 200, MAPPINGS);
+    check("mappings", MAPPINGS);
 }
 
 #[test]
 #[ignore = "takes minutes: .ci/run differential"]
 fn five_thousand_scripts_of_each_other_family_agree_with_linux() {
-    for (family, coverage) in [("unix", UNIX), (udp(), UDP), ("signals", SIGNALS), ("mappings", MAPPINGS)] {
-        agree(family, 5_000, coverage);
+    for family in ["unix", udp(), "signals", "mappings"] {
+        agree(family, 0..5_000);
     }
 }
 
 #[test]
 #[ignore = "takes minutes: .ci/run differential"]
 fn ten_thousand_scripts_of_streams_agree_with_linux() {
-    agree("streams", 10_000, STREAMS);
+    agree("streams", 0..10_000);
 }
 
 #[test]
 #[ignore = "takes minutes: .ci/run differential"]
 fn ten_thousand_scripts_of_files_agree_with_linux() {
-    agree("files", 10_000, FILES);
+    agree("files", 0..10_000);
 }

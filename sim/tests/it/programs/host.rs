@@ -123,8 +123,11 @@ fn changes_to_a_root_directory_are_on_the_disk_and_need_a_sync() {
     };
     assert_eq!(after_power_loss(format!("{change}; sync"), 0), "1 more 3 moved new");
     // Without a sync, some power loss undoes all changes, and none loses a file of the image that was only moved.
-    let states = Vec::from_iter((0..30).map(|seed| after_power_loss(change.to_owned(), seed)));
-    assert!(states.contains(&"1 2 3 app".to_owned()) && states.iter().all(|it| it.contains("3 ")), "{states:?}");
+    seeds::reach(&["1 2 3 app"], 30, |seed| [after_power_loss(change.to_owned(), seed)]);
+    for seed in seeds::sample(3, 30) {
+        let state = after_power_loss(change.to_owned(), seed);
+        assert!(state.contains("3 "), "seed {seed}: {state}");
+    }
     assert_eq!(fs::read_to_string(root.path().join("etc/app/one")).unwrap(), "1\n");
 }
 

@@ -127,11 +127,11 @@ fn fuzz(seeds: std::ops::Range<u64>) {
 
 #[test]
 fn random_arguments_never_panic_the_simulator() {
-    fuzz(0..20);
+    fuzz(seeds::sample(3, 100));
 }
 
 #[test]
 #[ignore = "takes minutes: .ci/run differential"]
 fn millions_of_random_calls_never_panic_the_simulator() {
-    fuzz(20..1000);
+    fuzz(0..1000);
 }

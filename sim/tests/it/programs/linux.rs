@@ -1,6 +1,5 @@
 //! A program sees what it sees on Linux, and nothing of the real host.
 
-use std::collections::BTreeSet;
 use std::os::unix::process::ExitStatusExt;
 use std::process::Command;
 
@@ -13,7 +12,7 @@ fn as_on_linux(command: &str) {
     let lines: Vec<String> = String::from_utf8(real.stdout).unwrap().lines().map(str::to_owned).collect();
     assert!(lines.len() >= 5, "{}", String::from_utf8_lossy(&real.stderr));
     let real = (lines, real.status.code().or(real.status.signal().map(|signal| 128 + signal)).unwrap());
-    for (seed, policy) in (0..9).zip([Policy::Fifo, Policy::Random, Policy::Pct].repeat(3)) {
+    for (seed, policy) in seeds::sample(3, 30).zip([Policy::Fifo, Policy::Random, Policy::Pct].into_iter().cycle()) {
         assert_eq!(run(&subject(command), seed, policy).value, real, "seed {seed}");
     }
 }
@@ -119,9 +118,15 @@ fn a_digest_is_the_same_in_another_process() {
 
 #[test]
 fn a_race_without_a_system_call_is_found_unless_the_policy_is_fifo() {
-    let lost = |policy| (0..200).filter(|&seed| run(&subject("race"), seed, policy).value.0 != ["40"]).count();
-    let [random, pct, fifo] = [Policy::Random, Policy::Pct, Policy::Fifo].map(lost);
-    assert!(random >= 5 && pct >= 1 && fifo == 0, "{random} {pct} {fifo}");
+    let loses = |seed, policy| run(&subject("race"), seed, policy).value.0 != ["40"];
+    for policy in [Policy::Random, Policy::Pct] {
+        seeds::find("an update is lost", 200, |seed| loses(seed, policy).then_some(()));
+    }
+    assert_eq!(seeds::sample(10, 200).find(|&seed| loses(seed, Policy::Fifo)), None);
+    if seeds::is_search() {
+        let lost = seeds::sample(0, 1_000).filter(|&seed| loses(seed, Policy::Random)).count();
+        assert!(lost >= 25, "{lost} of 1,000 seeds lose an update");
+    }
 }
 
 #[test]
@@ -141,8 +146,9 @@ fn a_preemption_is_recorded_with_its_place_and_changes_no_digest() {
 
 #[test]
 fn the_policies_order_threads() {
-    let orders =
-        |policy| (0..60).map(|seed| run(&subject("order"), seed, policy).value.0).collect::<BTreeSet<_>>().len();
-    let [random, pct, fifo] = [Policy::Random, Policy::Pct, Policy::Fifo].map(orders);
-    assert!(random >= 4 && pct >= 4 && fifo == 1, "{random} {pct} {fifo}");
+    let order = |seed, policy| run(&subject("order"), seed, policy).value.0;
+    for policy in [Policy::Random, Policy::Pct] {
+        seeds::reach(&["abc", "acb", "bac", "bca", "cab", "cba"], 500, |seed| order(seed, policy));
+    }
+    seeds::exactly(&["abc"], 5, 60, |seed| order(seed, Policy::Fifo));
 }

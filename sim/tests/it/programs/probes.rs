@@ -12,12 +12,15 @@ const DECLINED: [(&str, &str); 2] = [("sparse_terabyte", "EFBIG 1 small=1 0"), (
 
 /// Builds the probes with the compiler that also links Rust's programs, and lists each with Linux's answer.
 fn build(directory: &std::path::Path, linking: &str) -> (PathBuf, Vec<(&'static str, &'static str)>) {
-    let path = directory.join("probe");
-    let mut compiler = Command::new("cc");
-    compiler
-        .args(["-O1", "-w", "-fpie", linking, "probes.c", "-lm", "-pthread", "-ldl", "-Wl,-z,now", "-o"])
-        .arg(&path);
-    assert!(compiler.current_dir(SOURCES).status().unwrap().success());
+    let cc = |arguments: &[&str]| {
+        assert!(Command::new("cc").args(arguments).current_dir(directory).status().unwrap().success());
+    };
+    if !directory.join("probes.o").exists() {
+        cc(&["-O1", "-w", "-fpie", "-pthread", "-c", &format!("{SOURCES}/probes.c")]);
+    }
+    let path = directory.join(&linking[1..]).join("probe");
+    std::fs::create_dir(path.parent().unwrap()).unwrap();
+    cc(&[linking, "probes.o", "-lm", "-pthread", "-ldl", "-Wl,-z,now", "-o", path.to_str().unwrap()]);
     let answers: Vec<_> =
         include_str!("../../programs/probes/answers.tsv").lines().flat_map(|it| it.split_once('\t')).collect();
     let listed = String::from_utf8(Command::new(&path).output().unwrap().stdout).unwrap();
@@ -30,22 +33,19 @@ fn answer_in(output: &str) -> &str {
 }
 
 #[test]
-fn each_probe_gets_the_answer_of_linux() {
-    compare("-pie");
-}
-
-#[test]
-fn so_does_each_with_fixed_addresses() {
-    compare("-no-pie");
-}
-
-fn compare(linking: &str) {
+fn each_probe_gets_the_answer_of_linux_also_with_fixed_addresses() {
     let directory = tempfile::tempdir().unwrap();
-    let (path, answers) = build(directory.path(), linking);
+    for linking in ["-pie", "-no-pie"] {
+        compare(directory.path(), linking);
+    }
+}
+
+fn compare(directory: &std::path::Path, linking: &str) {
+    let (path, answers) = build(directory, linking);
     for (name, of_linux) in answers {
         let expected = DECLINED.iter().find(|(declined, _)| *declined == name).map_or(of_linux, |(_, answer)| answer);
         let lines = run(&Program::new(&path).arg(name), 0, Policy::Random).value.0;
-        assert_eq!(answer_in(&lines.join("\n")), expected, "{name}");
+        assert_eq!(answer_in(&lines.join("\n")), expected, "{name} with {linking}");
     }
 }
 
@@ -61,8 +61,10 @@ fn the_recorded_answers_are_those_of_this_kernel() {
     let line = r#"ip link set lo up && exec setpriv --reuid 65534 --regid 65534 --clear-groups \
                   sh -c 'mkdir "$1" && cd "$1" && "$0" "$1" 2>&1 | cat' "$0" "$1""#;
     for (name, expected) in answers {
-        let mut command = Command::new("unshare");
-        let output = command.args(["--net", "sh", "-c", line]).arg(&path).arg(name).current_dir(&directory).output();
+        // A background job inherits signals that are ignored, and the answers are for their default actions.
+        let mut command = Command::new("env");
+        command.args(["--default-signal", "unshare", "--net", "sh", "-c", line]);
+        let output = command.arg(&path).arg(name).current_dir(&directory).output();
         assert_eq!(answer_in(&String::from_utf8_lossy(&output.unwrap().stdout)), expected, "{name}");
     }
 }

@@ -30,14 +30,17 @@ fn served(line: &str, fault: impl FnOnce(Vec<NodeId>) -> Fault<Vec<NodeId>> + Se
 #[test]
 fn the_seed_decides_a_race_between_processes() {
     let program = shell("for n in 1 2 3; do (echo $n; head -c8 /dev/urandom | od -An -tx8) & done; wait");
-    let mut orders = BTreeSet::new();
-    for seed in 0..12 {
+    let order = |seed| {
         let [first, second] = [(); 2].map(|()| run(&program, seed, Policy::Pct));
-        assert_eq!((first.digest, &first.value), (second.digest, &second.value));
+        assert_eq!((first.digest, &first.value), (second.digest, &second.value), "seed {seed}");
         assert_eq!(BTreeSet::from_iter(&first.value.0).len(), 6, "each has its own random bytes");
-        orders.insert(String::from_iter(first.value.0.into_iter().filter(|line| line.len() == 1)));
+        String::from_iter(first.value.0.into_iter().filter(|line| line.len() == 1))
+    };
+    for seed in seeds::sample(1, 30) {
+        order(seed);
     }
-    assert!(orders.len() > 1, "{orders:?}");
+    let usual = order(0);
+    seeds::find("another order", 12, |seed| (order(seed) != usual).then_some(()));
 }
 
 #[test]

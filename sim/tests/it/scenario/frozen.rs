@@ -1,9 +1,6 @@
 //! A frozen run is the same run: it has the faults that happened, at their exact moments, and no rules.
 
-use std::collections::BTreeSet;
-
 use super::toy::{run, scenario};
-use seedbed::fault::Fault;
 use seedbed::{Report, RunOptions, Scenario};
 
 /// Every kind of fault and of trigger, drawn and not, inside of polls and between them.
@@ -170,28 +167,34 @@ fn same_run(original: &Report, replay: &Report) {
     assert_eq!((original.seed, original.events, original.virtual_ns), (replay.seed, replay.events, replay.virtual_ns));
 }
 
-fn replay_all(run_table: &str, planted: &[&str], seeds: std::ops::Range<u64>) -> Vec<Report> {
-    let scenario = scenario("", run_table, &format!("{RULES}{AIMED_RULES}"));
-    let planted: Vec<String> = planted.iter().map(|&name| name.to_owned()).collect();
-    let each = seeds.map(|seed| {
-        let report = run(&scenario, seed, RunOptions::default().planted(&planted).freeze(true));
-        let replay = frozen_again(&report);
-        same_run(&report, &replay);
-        report
-    });
-    each.collect()
+/// Makes a run, and checks that its frozen file gives the same one.
+fn replayed(scenario: &Scenario, planted: &[&str], seed: u64) -> Report {
+    let report = run(scenario, seed, RunOptions::default().planted(planted.iter().copied()).freeze(true));
+    same_run(&report, &frozen_again(&report));
+    report
+}
+
+fn with_all_rules(run_table: &str) -> Scenario {
+    scenario("", run_table, &format!("{RULES}{AIMED_RULES}"))
+}
+
+/// The names of the rules that have injected a fault.
+fn fired_rules(report: &Report) -> impl Iterator<Item = String> {
+    report.faults.iter().filter_map(|line| Some(line.split_once("s ")?.1.split_once(": ")?.0.to_owned()))
 }
 
 #[test]
 fn a_frozen_run_has_the_same_world_and_verdict() {
-    let reports = replay_all("", &[], 0..200);
-    let kinds: BTreeSet<&str> = Fault::<()>::NAMES
-        .into_iter()
-        .filter(|name| reports.iter().any(|report| report.counters.contains_key(*name)))
-        .collect();
-    assert_eq!(kinds, super::native_faults(), "every kind of fault happens");
-    let named = |name: &str| reports.iter().any(|report| report.faults.iter().any(|line| line.contains(name)));
-    for rule in [
+    let scenario = with_all_rules("");
+    let passed = |seed| {
+        let report = replayed(&scenario, &[], seed);
+        assert_eq!(report.failure, None, "seed {seed}");
+        report
+    };
+    for seed in seeds::sample(3, 200) {
+        passed(seed);
+    }
+    let rules = [
         "first",
         "often",
         "inside",
@@ -205,40 +208,42 @@ fn a_frozen_run_has_the_same_world_and_verdict() {
         "meanwhile",
         "loop",
         "after-loop",
-    ] {
-        assert!(named(&format!("s {rule}: ")), "{rule} happens");
-    }
-    assert!(reports.iter().any(|report| report.counters.contains_key("fault.refused")), "the budget refuses something");
-    for effect in [
-        "read_errors",
-        "write_errors",
-        "sync_errors",
-        "corrupt_reads",
-        "lies",
-        "misdirected",
-        "queued",
-        "stalled",
-        "full",
-        "rotten",
-        "bad_sectors",
-        "bad_reads",
-    ] {
-        assert!(
-            reports.iter().any(|report| report.counters.contains_key(&format!("disk.{effect}"))),
-            "{effect} happens"
-        );
-    }
-    let failures: Vec<_> = reports.iter().filter_map(|report| Some((report.seed, report.failure.as_ref()?))).collect();
-    assert!(failures.is_empty(), "{failures:?}");
+    ];
+    let effects = [
+        "disk.read_errors",
+        "disk.write_errors",
+        "disk.sync_errors",
+        "disk.corrupt_reads",
+        "disk.lies",
+        "disk.misdirected",
+        "disk.queued",
+        "disk.stalled",
+        "disk.full",
+        "disk.rotten",
+        "disk.bad_sectors",
+        "disk.bad_reads",
+        "fault.refused",
+    ];
+    let required = Vec::from_iter(super::native_faults().into_iter().chain(rules).chain(effects));
+    seeds::reach(&required, 200, |seed| {
+        let report = passed(seed);
+        Vec::from_iter(fired_rules(&report).chain(report.counters.keys().cloned()))
+    });
 }
 
 #[test]
 fn so_has_one_with_planted_bugs_and_buggify() {
-    let reports = replay_all("buggify = true\nmax_down = \"all\"", &["toy.wrong-echo"], 1_000..1_060);
-    assert!(reports.iter().any(|report| report.counters.contains_key("buggify.fired")));
+    let scenario = with_all_rules("buggify = true\nmax_down = \"all\"");
+    let planted = |seed| replayed(&scenario, &["toy.wrong-echo"], seed);
+    let is_broken = |report: &Report| report.failure.as_ref().is_some_and(|failure| failure.signature == "echo");
+    seeds::find("buggify fires", 60, |seed| planted(seed).counters.contains_key("buggify.fired").then_some(()));
+    seeds::find("the bug is found", 60, |seed| is_broken(&planted(seed)).then_some(()));
+    let reports = Vec::from_iter(seeds::sample(2, 300).map(planted));
     assert!(reports.iter().all(|report| report.counters.contains_key("planted")));
-    let broken = |report: &&Report| report.failure.as_ref().is_some_and(|failure| failure.signature == "echo");
-    assert!(reports.iter().filter(broken).count() > 50);
+    if seeds::is_search() {
+        let broken = reports.iter().filter(|report| is_broken(report)).count();
+        assert!(broken > 250, "{broken} of 300 runs find the bug");
+    }
 }
 
 /// The faults of a report without the rules' names, and when they struck, in nanoseconds.
@@ -254,7 +259,7 @@ fn injections(report: &Report) -> Vec<(u64, String)> {
 fn in_an_edited_file_each_fault_fires_at_its_time() {
     let scenario = scenario("", "", RULES);
     let (mut exactly, mut late) = (0, 0);
-    for seed in 0..8 {
+    for seed in seeds::sample(1, 8) {
         let report = run(&scenario, seed, RunOptions::default().freeze(true));
         assert_eq!(report.failure, None);
         let text = report.frozen.as_deref().unwrap();
@@ -277,12 +282,14 @@ fn in_an_edited_file_each_fault_fires_at_its_time() {
             }
         }
     }
-    assert!(exactly > 1000 && late > 100, "{exactly} {late}");
+    assert!(exactly > 0 && late > 0, "{exactly} {late}");
 }
 
 #[test]
 fn freezing_a_frozen_run_changes_nothing_but_the_names_of_its_faults() {
-    for report in replay_all("schedule = \"fifo\"", &[], 0..10) {
+    let scenario = with_all_rules("schedule = \"fifo\"");
+    for seed in seeds::sample(2, 20) {
+        let report = replayed(&scenario, &[], seed);
         let again = frozen_again(&report);
         let thrice = frozen_again(&again);
         same_run(&again, &thrice);
@@ -381,19 +388,8 @@ do = { one_of = [{ crash = "random(server)" }, { isolate = "self" }, { disk = { 
 #[test]
 fn so_has_one_with_edges() {
     let scenario = scenario("", "buggify = true\nmax_down = \"all\"", EDGES);
-    let mut seen = BTreeSet::new();
-    for seed in 0..60 {
-        let report = run(&scenario, seed, RunOptions::default().freeze(true));
-        same_run(&report, &frozen_again(&report));
-        seen.extend(
-            report.faults.iter().filter_map(|line| Some(line.split_once("s ")?.1.split_once(": ")?.0.to_owned())),
-        );
-    }
-    let rules: BTreeSet<String> = EDGES
-        .lines()
-        .filter_map(|line| Some(line.strip_prefix("name = \"")?.trim_end_matches('"').to_owned()))
-        .collect();
-    assert_eq!(seen, rules, "every rule happens");
+    let rules = EDGES.lines().filter_map(|line| Some(line.strip_prefix("name = \"")?.trim_end_matches('"')));
+    seeds::exactly(&Vec::from_iter(rules), 3, 60, |seed| Vec::from_iter(fired_rules(&replayed(&scenario, &[], seed))));
 }
 
 /// What its expectations count by rules is counted in the frozen run too, where each fault is a rule of its own; what

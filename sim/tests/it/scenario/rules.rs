@@ -318,20 +318,21 @@ fn targets_name_the_nodes_that_they_should() {
     ] {
         assert_eq!(whom(target, 1), expected, "{target}");
     }
-    for (target, count, choices) in [
-        ("\"random(server)\"", 1, 5),
-        ("\"random(2, server)\"", 2, 10),
-        ("\"minority(server)\"", 2, 10),
-        ("\"majority(server)\"", 3, 10),
-        ("\"random(all)\"", 1, 8),
+    // Each subset of that size is drawn.
+    let all = format!("{servers} client-0 client-1 operator-0");
+    for (target, count, nodes) in [
+        ("\"random(server)\"", 1, servers),
+        ("\"random(2, server)\"", 2, servers),
+        ("\"minority(server)\"", 2, servers),
+        ("\"majority(server)\"", 3, servers),
+        ("\"random(all)\"", 1, &all),
     ] {
-        let drawn: BTreeSet<String> = (0..80).map(|seed| whom(target, seed)).collect();
-        for one in &drawn {
-            let nodes: BTreeSet<&str> = one.split(' ').collect();
-            assert_eq!(nodes.len(), count, "{target}: {one}");
-            assert!(target.contains("all") || nodes.iter().all(|node| node.starts_with("server")), "{one}");
-        }
-        assert_eq!(drawn.len(), choices, "{target} {drawn:?}");
+        let sorted = |nodes: BTreeSet<&str>| Vec::from_iter(nodes).join(" ");
+        let subset = |bits: u32| (0..).zip(nodes.split(' ')).filter(move |(bit, _)| bits >> bit & 1 == 1);
+        let subsets = (0..1u32 << nodes.split(' ').count()).filter(|bits| bits.count_ones() == count);
+        let subsets = Vec::from_iter(subsets.map(|bits| sorted(subset(bits).map(|(_, node)| node).collect())));
+        let subsets = Vec::from_iter(subsets.iter().map(String::as_str));
+        seeds::exactly(&subsets, 0, 80, |seed| [sorted(whom(target, seed).split(' ').collect())]);
     }
 }
 

@@ -9,7 +9,7 @@ use seedbed::event::On;
 use seedbed::models::{RegisterOp, RegisterRet};
 use seedbed::scenario::{Diagnostic, Draft, FaultRule, Plan, Source, examine};
 use seedbed::system::{Protect, Swarm};
-use seedbed::{Client, Cluster, DynSystem, Manifest, NoArgs, NodeId, Outcome, Phase, Report, RunOptions};
+use seedbed::{Client, Cluster, DynSystem, Manifest, NoArgs, NodeId, Outcome, Phase, RunOptions};
 use seedbed::{Scenario, System, Time, node, observe, time};
 use serde::{Deserialize, Serialize};
 
@@ -150,14 +150,11 @@ fn params(plan: &Plan) -> Params {
     plan.system_params().try_into().unwrap()
 }
 
-fn runs(system: &str, swarm: &str, seeds: u64) -> Vec<Report> {
-    let scenario = Scenario::parse("idle.toml", &text(system, swarm)).unwrap();
-    (0..seeds).map(|seed| seedbed::run(&Idle, &scenario, seed, RunOptions::default()).unwrap()).collect()
-}
-
-/// The faults of some runs, without their times and rules: `crash server-0 for 0.010000000s`.
-fn faults(reports: &[Report]) -> impl Iterator<Item = &str> {
-    reports.iter().flat_map(|report| &report.faults).map(|line| line.split_once(": ").unwrap().1)
+/// Makes a run, which must pass. Returns its faults without their times and rules: `crash server-0 for 0.010000000s`.
+fn faults(scenario: &Scenario, seed: u64) -> Vec<String> {
+    let report = seedbed::run(&Idle, scenario, seed, RunOptions::default()).unwrap();
+    assert_eq!(report.outcome, Outcome::Pass, "seed {seed}: {:?}", report.failure);
+    report.faults.iter().map(|line| line.split_once(": ").unwrap().1.to_owned()).collect()
 }
 
 #[test]
@@ -268,21 +265,26 @@ fn each_key_has_its_own_kinds_of_fault() {
         ("actions", "['grow']", &["action"]),
         ("failpoints", "false", &[]),
     ] {
-        let reports = runs("servers = 5", &only(key, value), 60);
-        let kinds: BTreeSet<&str> = faults(&reports).map(|fault| fault.split(' ').next().unwrap()).collect();
-        assert_eq!(kinds, expected.iter().copied().collect(), "{key}");
-        assert!(reports.iter().all(|report| report.outcome == Outcome::Pass), "{key}");
+        let scenario = Scenario::parse("idle.toml", &text("servers = 5", &only(key, value))).unwrap();
+        let kind = |fault: String| fault.split(' ').next().unwrap().to_owned();
+        seeds::exactly(expected, 3, 60, |seed| faults(&scenario, seed).into_iter().map(kind));
     }
 }
 
 #[test]
 fn a_target_limits_a_kind_of_fault_to_its_nodes() {
-    let hit = |swarm: &str, role: &str| faults(&runs("", swarm, 30)).any(|fault| fault.contains(role));
-    let roles = |swarm: String| ["server", "cache", "client"].map(|role| hit(&swarm, role));
-    assert_eq!(roles(only("power_losses", "true")), [true, true, false]);
-    assert_eq!(roles(only("power_losses", "'cache'")), [false, true, false]);
-    assert_eq!(roles(only("pauses", "true")), [true, true, true]);
-    assert_eq!(roles(only("client_restarts", "true")), [false, false, true]);
+    for (key, value, expected) in [
+        ("power_losses", "true", &["server", "cache"][..]),
+        ("power_losses", "'cache'", &["cache"]),
+        ("pauses", "true", &["server", "cache", "client"]),
+        ("client_restarts", "true", &["client"]),
+    ] {
+        let scenario = Scenario::parse("idle.toml", &text("", &only(key, value))).unwrap();
+        seeds::exactly(expected, 4, 30, |seed| {
+            let faults = faults(&scenario, seed).concat();
+            ["server", "cache", "client"].into_iter().filter(move |role| faults.contains(role))
+        });
+    }
 }
 
 #[test]
@@ -306,16 +308,17 @@ fn some_runs_have_no_faults_and_all_durations_follow_the_timeout() {
 
 #[test]
 fn crash_points_find_a_missing_sync_without_any_fault() {
-    let failures = |forgets: &str, crash_points: bool| {
+    let fails = |forgets: &str, crash_points: bool, seed| {
         let swarm =
             only("power_losses", "true").replace("crash_points = false", &format!("crash_points = {crash_points}"));
         let text = format!("[system]\nname = 'store'\nforgets = '{forgets}'\n[run]\nmax_down = 0\n[swarm]\n{swarm}");
         let scenario = Scenario::parse("store.toml", &text).unwrap();
-        let reports = (0..200).map(|seed| seedbed::run(&Store, &scenario, seed, RunOptions::default()).unwrap());
-        reports.filter(|report| report.outcome == Outcome::Fail).count()
+        seedbed::run(&Store, &scenario, seed, RunOptions::default()).unwrap().outcome == Outcome::Fail
     };
-    assert!(failures("directory", true) > 0);
-    assert_eq!([failures("directory", false), failures("nothing", true)], [0, 0]);
+    let found = seeds::find("the sync is missed", 200, |seed| fails("directory", true, seed).then_some(seed));
+    for seed in seeds::sample(5, 200).chain([found]) {
+        assert!(!fails("directory", false, seed) && !fails("nothing", true, seed), "seed {seed}");
+    }
 }
 
 #[test]
@@ -334,7 +337,7 @@ fn a_restart_on_an_image_spares_the_last_copy_in_memory() {
 #[test]
 fn a_frozen_run_needs_no_generator() {
     let scenario = Scenario::parse("idle.toml", &text("", "client_restarts = true\ndrift_ppm = 1000")).unwrap();
-    for seed in 0..20 {
+    for seed in seeds::sample(4, 100) {
         let original = seedbed::run(&Idle, &scenario, seed, RunOptions::default().freeze(true)).unwrap();
         let frozen = original.frozen.unwrap();
         assert!(!frozen.contains("[swarm]"), "{frozen}");

@@ -476,14 +476,14 @@ fn look(seen: &[(u64, Seen)], at: u64, what: &str, look: Look) -> [String; 3] {
 #[test]
 fn every_fault_has_its_effect_with_every_trigger_and_none_before_and_after() {
     let calm = run("").1;
-    for (what, with, expected) in FAULTS {
+    for (nth, (what, with, expected)) in FAULTS.into_iter().enumerate() {
         let name = what.split(' ').next().unwrap();
         let without = look(&calm, 1_000_000_000, what, with);
         assert!(without.iter().all(|seen| seen == expected[0]), "without {what}: {without:?}");
-        for (kind, first, trigger) in TRIGGERS {
-            if what.contains("self") && !trigger.contains("node") {
-                continue;
-            }
+        // Outside of a search, the faults take turns: each has a third of the triggers.
+        let stride = if seeds::is_search() { 1 } else { 3 };
+        let triggers = TRIGGERS.into_iter().filter(|(.., trigger)| !what.contains("self") || trigger.contains("node"));
+        for (kind, first, trigger) in triggers.skip(nth % stride).step_by(stride) {
             let lasts = match name {
                 "power_cycle" | "restart_as" | "action" | "rolling_power_cycle" | "bit_rot" | "bad_sectors" => {
                     String::new()

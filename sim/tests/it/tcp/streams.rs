@@ -104,8 +104,14 @@ fn a_stream_is_intact_under_each_fault_of_the_network() {
         (all, Some(cut), "net.lost", true),
     ];
     for (case, (network, strike, effect, retransmits)) in cases.into_iter().enumerate() {
-        let (bites, repeats): (Vec<_>, Vec<_>) = (0..20).map(|seed| echo(seed, network, strike, effect)).unzip();
-        assert!(bites.iter().sum::<u64>() >= 20, "case {case}, {effect}: {bites:?}");
-        assert_eq!(repeats.iter().any(|&count| count > 0), retransmits, "case {case}, {effect}: {repeats:?}");
+        let echo = |seed| echo(seed, network, strike, effect);
+        let shows = |(bites, repeats)| bites > 0 && (repeats > 0) == retransmits;
+        seeds::find(effect, 20, |seed| shows(echo(seed)).then_some(()));
+        for seed in seeds::sample(2, 40) {
+            let (_, repeats) = echo(seed);
+            // A sender cannot tell three duplicated acknowledgements from a loss.
+            let may_retransmit = retransmits || network.duplicate > 0.0;
+            assert!(may_retransmit || repeats == 0, "case {case}, {effect}, seed {seed}: {repeats}");
+        }
     }
 }

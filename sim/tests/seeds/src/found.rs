@@ -60,8 +60,9 @@ impl Claims {
         value.expect("the search has ended with the seed that reached the outcome")
     }
 
+    /// Panics unless each of `outcomes` is among those that `run` returns for some seed below `within`.
     #[track_caller]
-    fn reach(&self, outcomes: &[&str], within: u64, run: &mut dyn FnMut(u64) -> Vec<String>) {
+    pub fn reach(&self, outcomes: &[&str], within: u64, run: &mut dyn FnMut(u64) -> Vec<String>) {
         let found = self.search(outcomes, within, run);
         if std::env::var_os("DST_RECORD").is_some() && !found.is_empty() {
             record(&self.table, found);

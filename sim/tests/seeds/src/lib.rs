@@ -4,6 +4,7 @@
 //! |---|---|---|---|
 //! | it can happen | [`find`], [`reach`] | the recorded seed | the same |
 //! | it never happens | [`sample`], [`cases`] | a few fixed seeds | many fresh seeds |
+//! | these outcomes happen, and no other | [`exactly`] | both of the above | both of the above |
 //! | it happens at some rate | [`is_search`] | not checked | many fresh seeds |
 //!
 //! `DST_SEARCH=N` in the environment selects the last column, with seeds from `N` on. `.ci/run record` records the
@@ -13,7 +14,8 @@ mod found;
 
 use std::ops::Range;
 
-use proptest::test_runner::{Config, RngSeed};
+use proptest::strategy::{Strategy, ValueTree};
+use proptest::test_runner::{Config, RngSeed, TestRunner};
 
 pub use found::{Claims, find, reach};
 
@@ -44,4 +46,29 @@ pub fn cases(few: u64, all: u64) -> Config {
     let Range { start, end } = sample(few, all);
     let cases = (end - start).try_into().expect("proptest counts the cases in 32 bits");
     Config { cases, rng_seed: RngSeed::Fixed(start), failure_persistence: None, ..Config::default() }
+}
+
+/// The value of a strategy that a seed stands for, so that the input of a property test can be recorded as a seed.
+pub fn draw<S: Strategy>(strategy: &S, seed: u64) -> S::Value {
+    let mut runner = TestRunner::new(Config { rng_seed: RngSeed::Fixed(seed), ..Config::default() });
+    strategy.new_tree(&mut runner).expect("the strategy rejects few values").current()
+}
+
+/// Shows that each of `outcomes` can happen with a seed below `all`, and that a [`sample`] has no other outcome.
+#[track_caller]
+pub fn exactly<I: IntoIterator<Item: Into<String>>>(outcomes: &[&str], few: u64, all: u64, run: impl Fn(u64) -> I) {
+    let checked = |seed| {
+        let reached: Vec<String> = run(seed).into_iter().map(Into::into).collect();
+        for outcome in &reached {
+            assert!(
+                outcomes.contains(&outcome.as_str()),
+                "seed {seed}: expected one of {outcomes:?}, found {outcome:?}"
+            );
+        }
+        reached
+    };
+    for seed in sample(few, all) {
+        checked(seed);
+    }
+    reach(outcomes, all, checked);
 }

@@ -62,6 +62,8 @@ fn operations_of_another_model_or_of_none_are_not_judged() {
 }
 
 proptest! {
+    #![proptest_config(seeds::cases(32, 1_000))]
+
     /// Clients have concurrent operations, and many times are equal.
     #[test]
     fn an_export_obeys_jepsens_reading(ops in prop::collection::vec((0..2_u32, 0..6_u64, 0..3_u64, 0..5_usize), 1..9)) {

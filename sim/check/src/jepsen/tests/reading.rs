@@ -108,7 +108,8 @@ fn what_is_malformed_is_an_error_at_its_place() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 2_000, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(seeds::cases(100, 10_000))]
+
     #[test]
     fn no_text_makes_the_reader_panic(text in r##"(\{:a )?([\[\](){}"\\#_^:;, \n/.01-]|é|u|N|M|0x){0,12}"##) {
         let _ = History::parse(&text);

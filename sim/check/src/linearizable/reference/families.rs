@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::mem::discriminant;
+use std::ops::Range;
 
 use super::models::*;
 use super::{Model, Operation, Outcome};
@@ -33,8 +34,8 @@ pub(super) trait Visit {
 /// The models that have families.
 pub(super) const MODELS: [&str; 8] = ["register", "kv", "store", "counter", "queue", "set", "lock", "list"];
 
-/// Makes the first histories of a family of this model.
-pub(super) fn visit(model: &str, family: Family, histories: u64, visitor: &mut impl Visit) {
+/// Makes the histories with these seeds of a family of this model.
+pub(super) fn visit(model: &str, family: Family, histories: Range<u64>, visitor: &mut impl Visit) {
     match model {
         "register" => each::<Register, _>(family, histories, visitor, register, true_register),
         "kv" => each::<Kv, _>(family, histories, visitor, kv, true_kv),
@@ -50,12 +51,12 @@ pub(super) fn visit(model: &str, family: Family, histories: u64, visitor: &mut i
 
 fn each<M: Model<Op: Send + Sync, Ret: Send + Sync, State: Send + Sync>, F: FnMut(&M::Op) -> Option<M::Ret>>(
     family: Family,
-    histories: u64,
+    histories: Range<u64>,
     visitor: &mut impl Visit,
     draw: fn(&mut Random, u32) -> M::Op,
     object: fn() -> F,
 ) {
-    for seed in 0..histories {
+    for seed in histories {
         let mut history = lossy(seed, family, draw, object());
         let is_true = seed % 2 == 0;
         if !is_true {

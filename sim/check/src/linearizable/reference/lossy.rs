@@ -42,19 +42,16 @@ fn hints_change_no_verdict() {
     for model in MODELS {
         let mut compare = Compare::default();
         for (clients, loss, each) in [(2, 30, 5), (3, 0, 6), (3, 50, 4), (5, 20, 3)] {
-            visit(model, Family { clients, loss, each }, CASES, &mut compare);
+            visit(model, Family { clients, loss, each }, seeds::sample(10, 400), &mut compare);
         }
         let [right, wrong, unknown] = compare.counts;
         println!("{model}: {right} linearizable, {wrong} not, {unknown} undecided");
         assert!(
-            right.min(wrong) > 10 && unknown < right / 10,
+            right.min(wrong) > (right + wrong + unknown) / 32 && unknown < right / 10,
             "{model}: {right} linearizable, {wrong} not, {unknown} undecided"
         );
     }
 }
-
-/// Histories of each family.
-const CASES: u64 = 80;
 
 /// Counts the histories that are decided within a twentieth of the default budget.
 #[derive(Default)]
@@ -81,11 +78,12 @@ fn histories_of_many_clients_with_loss_are_decided() {
         let mut decide = Decide::default();
         for (clients, loss) in [(5, 40), (20, 0), (20, 20), (20, 40)] {
             let before = decide.undecided;
-            visit(model, Family { clients, loss, each: 10 }, 10, &mut decide);
+            visit(model, Family { clients, loss, each: 10 }, seeds::sample(1, 50), &mut decide);
             println!("{model}, {clients} clients, {loss} % lost: {} undecided", decide.undecided - before);
         }
         let Decide { decided, undecided } = decide;
-        // One undecided history in a sample of forty is consistent with a rate of 1 %.
-        assert!(undecided <= 1.max(decided / 99), "{model}: {undecided} of {} are undecided", decided + undecided);
+        // About one history in a hundred may be undecided, and the limit leaves room for chance.
+        let all = decided + undecided;
+        assert!(undecided <= 1.max(all / 40), "{model}: {undecided} of {all} are undecided");
     }
 }

@@ -14,17 +14,19 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use proptest::prelude::*;
-use proptest::test_runner::{Config, RngAlgorithm, TestCaseError, TestRng, TestRunner};
+use proptest::test_runner::{TestCaseError, TestRunner};
 
 use super::partition::Part;
 use super::*;
 use crate::models;
 
-/// How many histories of each kind.
-const CASES: u32 = 3_000;
+/// A runner for the histories of one kind.
+fn runner() -> TestRunner {
+    TestRunner::new(seeds::cases(100, 10_000))
+}
 
 /// A model, and which of several objects with a state of their own an operation is on.
-trait Object: Model {
+trait Object: Model + 'static {
     fn object(_: &Self::Op) -> String {
         String::new()
     }
@@ -49,8 +51,12 @@ type Visible<'a, M> = (u64, &'a <M as Model>::Op, Option<(u64, &'a <M as Model>:
 
 /// Whether some order of operations that starts with `order` is a linearization of `operations`.
 fn extend<M: Object>(operations: &[Visible<M>], order: &mut Vec<usize>) -> bool {
+    // Nothing that follows can mend an illegal prefix.
+    if !explains::<M>(operations, order) {
+        return false;
+    }
     let complete = |i: &usize| order.contains(i) || operations[*i].2.is_none();
-    if (0..operations.len()).all(|i| complete(&i)) && explains::<M>(operations, order) {
+    if (0..operations.len()).all(|i| complete(&i)) {
         return true;
     }
     (0..operations.len()).any(|i| {
@@ -80,12 +86,10 @@ fn explains<M: Object>(operations: &[Visible<M>], order: &[usize]) -> bool {
     })
 }
 
-/// Compares the two on `cases` random histories, both of whose verdicts must be frequent.
-fn agree_on<M: Object>(cases: u32, histories: impl Strategy<Value = History<M>>) {
-    let config = Config { cases, failure_persistence: None, ..Config::default() };
-    let rng = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
-    let legal = std::cell::Cell::new(0);
-    TestRunner::new_with_rng(config, rng)
+/// Compares the two on random histories, both of whose verdicts must be frequent.
+fn agree_on<M: Object>(histories: BoxedStrategy<History<M>>) {
+    let (mut runner, legal) = (runner(), std::cell::Cell::new(0));
+    runner
         .run(&histories, |history| {
             let verdict = check::<M>(&history, 1_000_000);
             let expected = is_linearizable::<M>(&history, u64::MAX);
@@ -107,8 +111,9 @@ fn agree_on<M: Object>(cases: u32, histories: impl Strategy<Value = History<M>>)
             Ok(())
         })
         .unwrap_or_else(|failure| panic!("{failure}"));
-    let percent = legal.get() * 100 / cases;
-    assert!((15..=85).contains(&percent), "{percent} % of the histories are legal");
+    let percent = legal.get() * 100 / runner.config().cases;
+    let expected = if seeds::is_search() { 15..=85 } else { 1..=99 };
+    assert!(expected.contains(&percent), "{percent} % of the histories are legal");
 }
 
 /// Every claim a violation makes, by brute force.
@@ -252,18 +257,18 @@ fn simulate<O: Clone, R: Clone + PartialEq>(
 /// Asserts that the checker agrees with brute force on arbitrary, correct and corrupted histories, and accepts the
 /// correct histories.
 fn agree<M: Object, F: FnMut(&M::Op) -> Option<M::Ret>>(
-    what: impl Strategy<Value = (M::Op, M::Ret)> + Clone,
-    real: impl Fn() -> F,
+    what: impl Strategy<Value = (M::Op, M::Ret)> + 'static,
+    real: impl Fn() -> F + 'static,
 ) where
     M::Ret: PartialEq,
 {
-    agree_on::<M>(CASES, prop::collection::vec(operation(what.clone()), 1..=6));
-    agree_on::<M>(
-        CASES,
-        planned(what, 2..=6).prop_map(|plan| {
-            let (history, is_right) = simulate(&plan, real());
-            assert!(!is_right || is_linearizable::<M>(&history, u64::MAX), "the object is none of this model");
-            history
-        }),
-    );
+    // Boxed strategies spare the compiler a copy of proptest's runner for each of their types.
+    let what = what.boxed();
+    agree_on::<M>(prop::collection::vec(operation(what.clone()), 1..=6).boxed());
+    let simulated = planned(what, 2..=6).prop_map(move |plan| {
+        let (history, is_right) = simulate(&plan, real());
+        assert!(!is_right || is_linearizable::<M>(&history, u64::MAX), "the object is none of this model");
+        history
+    });
+    agree_on::<M>(simulated.boxed());
 }

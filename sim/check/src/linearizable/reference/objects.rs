@@ -4,10 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use proptest::prelude::*;
 
-use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
-
 use super::super::{Keys, Linearizability, Model, check};
-use super::{CASES, Object, agree, planned, simulate};
+use super::{Object, agree, planned, runner, simulate};
 use crate::models::*;
 
 impl Object for Counter {}
@@ -205,10 +203,8 @@ impl Model for Whole {
 #[test]
 fn backjumping_changes_no_verdict() {
     let mut verdicts = [0; 2];
-    let config = Config { cases: CASES, failure_persistence: None, ..Config::default() };
-    let rng = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
-    let counted = std::cell::RefCell::new(&mut verdicts);
-    TestRunner::new_with_rng(config, rng)
+    let (mut runner, counted) = (runner(), std::cell::RefCell::new(&mut verdicts));
+    runner
         .run(&planned(store(), 8..=20), |plan| {
             let (history, _) = simulate(&plan, real_store());
             let is_legal = |verdict| matches!(verdict, Linearizability::Linearizable { .. });
@@ -220,7 +216,8 @@ fn backjumping_changes_no_verdict() {
             Ok(())
         })
         .unwrap_or_else(|failure| panic!("{failure}"));
-    assert!(verdicts.iter().all(|count| *count > CASES / 20), "{verdicts:?}");
+    let least = if seeds::is_search() { runner.config().cases / 20 } else { 0 };
+    assert!(verdicts.iter().all(|count| *count > least), "{verdicts:?}");
 }
 
 #[test]

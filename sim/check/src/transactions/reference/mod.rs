@@ -4,6 +4,7 @@ mod histories;
 mod levels;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use histories::{Draws, Shape, Store};
 
@@ -14,11 +15,11 @@ type Lists = BTreeMap<Key, Vec<Value>>;
 /// Small enough to try all orders.
 const SMALL: Shape = Shape { transactions: 4, processes: 3, keys: 2, has_registers: false };
 
-/// Compares the verdicts on `cases` histories. Each level must hold in some of them, and be violated in some.
-fn compare(cases: u32, levels: &[Level], mut history: impl FnMut() -> Vec<Transaction>) {
+/// Compares the verdicts on a history for each seed. Each level must hold in some of them, and be violated in some.
+fn compare(seeds: Range<u64>, levels: &[Level], history: impl Fn(&mut Draws) -> Vec<Transaction>) {
     let mut seen = vec![[0; 2]; levels.len()];
-    for _ in 0..cases {
-        let history = history();
+    for seed in seeds.clone() {
+        let history = history(&mut Draws(seed.rotate_left(32)));
         let report = check(&history, 100_000);
         if !history.iter().any(|transaction| matches!(transaction.status, Status::Committed { .. })) {
             assert!(levels.iter().all(|level| !report.holds(*level) && report.worst(*level).is_none()));
@@ -37,55 +38,43 @@ fn compare(cases: u32, levels: &[Level], mut history: impl FnMut() -> Vec<Transa
         }
         assert!(!explained.contains(": \n"), "a dependency has no reason\n{explained}");
     }
+    let least = if seeds::is_search() { seeds.count() / 50 } else { 0 };
     for (level, [violated, held]) in levels.iter().zip(seen) {
-        assert!(violated * 50 > cases && held * 50 > cases, "{level}: {violated} violated, {held} held");
+        assert!(violated > least && held > least, "{level}: {violated} violated, {held} held");
     }
 }
 
-fn compare_damaged(cases: u32, has_registers: bool) {
-    let mut draws = Draws(u64::from(cases) << 32);
-    compare(cases, &Level::all().collect::<Vec<_>>(), || {
+fn compare_damaged(has_registers: bool) {
+    compare(seeds::sample(300, 100_000), &Level::all().collect::<Vec<_>>(), |draws| {
         let stores = [Store::Shared, Store::Deferred, Store::Snapshots, Store::FirstCommitter, Store::Atomic];
         let shape = Shape { transactions: 1 + draws.below(SMALL.transactions), has_registers, ..SMALL };
-        let mut history = histories::record(stores[draws.below(stores.len())], shape, &mut draws);
-        (0..draws.below(4)).for_each(|_| histories::damage(&mut history, &mut draws));
+        let mut history = histories::record(stores[draws.below(stores.len())], shape, draws);
+        (0..draws.below(4)).for_each(|_| histories::damage(&mut history, draws));
         history
     });
 }
 
-fn compare_blind(cases: u32) {
-    let levels = [Isolation::SnapshotIsolation, Isolation::Serializable].map(|isolation| isolation.with(Order::Any));
-    let mut draws = Draws(u64::from(cases) << 32);
-    compare(cases, &levels[1..], || histories::blind(9, &mut draws));
-    compare(cases / 10, &levels, || histories::blind(6, &mut draws));
-}
-
 #[test]
 fn damaged_lists_are_judged_as_the_levels_are_defined() {
-    compare_damaged(3_000, false);
+    compare_damaged(false);
 }
 
 #[test]
 fn damaged_registers_are_judged_as_the_levels_are_defined() {
-    compare_damaged(3_000, true);
+    compare_damaged(true);
 }
 
 #[test]
 fn a_search_that_must_guess_is_exact() {
-    compare_blind(2_000);
-}
-
-#[test]
-#[ignore = "takes minutes"]
-fn no_verdict_is_wrong_in_a_hundred_thousand() {
-    compare_damaged(100_000, false);
-    compare_damaged(100_000, true);
-    compare_blind(100_000);
+    let levels = [Isolation::SnapshotIsolation, Isolation::Serializable].map(|isolation| isolation.with(Order::Any));
+    compare(seeds::sample(150, 100_000), &levels[1..], |draws| histories::blind(9, draws));
+    compare(seeds::sample(40, 10_000), &levels, |draws| histories::blind(6, draws));
 }
 
 #[test]
 fn long_histories_of_registers_are_decided() {
-    let shape = Shape { transactions: 3_000, processes: 10, keys: 10, has_registers: true };
+    let transactions = if seeds::is_search() { 3_000 } else { 500 };
+    let shape = Shape { transactions, processes: 10, keys: 10, has_registers: true };
     for (store, isolation) in
         [(Store::Atomic, Isolation::Serializable), (Store::FirstCommitter, Isolation::SnapshotIsolation)]
     {

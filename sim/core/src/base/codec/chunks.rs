@@ -349,6 +349,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(seeds::cases(32, 1_000))]
+
         #[test]
         fn chunks_of_any_length_are_the_encoding(value in tree(), min_len in 1usize..50) {
             let (whole, chunks) = (encode(&value).unwrap(), chunks(&value, min_len));

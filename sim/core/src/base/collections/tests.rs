@@ -37,6 +37,8 @@ fn bounds(kind: u8, from: u8, len: u8) -> (Bound<u8>, Bound<u8>) {
 }
 
 proptest! {
+    #![proptest_config(seeds::cases(32, 1_000))]
+
     #[test]
     fn a_map_behaves_as_a_btree_map(steps in prop::collection::vec((0..16u8, 0..30u8, any::<u8>()), 0..200)) {
         let (mut map, mut tree) = (Map::new(), BTreeMap::new());

@@ -277,7 +277,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+        #![proptest_config(seeds::cases(32, 1_000))]
 
         #[test]
         fn reads_back_data_as_it_prints_it(bytes in any::<u64>(), zeros in 0u32..50) {

@@ -169,6 +169,8 @@ mod tests {
     use super::*;
 
     proptest! {
+        #![proptest_config(seeds::cases(32, 1_000))]
+
         #[test]
         fn pages_behave_as_a_vector_and_clones_stay_unchanged(steps in vec((0..3 * PAGE, 0..2 * PAGE, 0..4u8), 0..12)) {
             let (mut pages, mut model, mut clones) = (Pages::default(), Vec::new(), Vec::new());

@@ -100,6 +100,8 @@ mod tests {
     use super::*;
 
     proptest! {
+        #![proptest_config(seeds::cases(32, 1_000))]
+
         #[test]
         fn any_bytes_come_back(parts: Vec<(Vec<u8>, bool)>) {
             let escape = |is_added| if is_added { "\u{FFFE9}".as_bytes() } else { &[] };

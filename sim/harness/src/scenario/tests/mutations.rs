@@ -124,7 +124,7 @@ static SHIPPED: LazyLock<Vec<(String, String)>> = LazyLock::new(|| {
 });
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(seeds::cases(20, 1_000))]
 
     #[test]
     fn any_text_parses_or_is_explained(source in "\\PC*|[\\[\\]{}=\"'#\\\\.,a-z0-9\\s\u{0}-\u{7f}é\u{feff}🦀]{0,60}") {

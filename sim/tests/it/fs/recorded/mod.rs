@@ -99,11 +99,12 @@ fn judge<'a>(model: FileSystem, Sequence { calls, facts, .. }: &'a Sequence, see
     Comparison { states: states.len(), ..comparison }
 }
 
-/// Prints how tight the models are, and fails with all that they do not allow.
-fn check(record: &str) {
+/// Judges every `nth` sequence. Prints how tight the models are, and fails with all that they do not allow.
+fn check(record: &str, nth: usize) {
     let (all, mut errors) = (parse(record), Vec::new());
     for (name, file_system) in NAMED {
-        let sequences: Vec<_> = all.iter().filter(|sequence| sequence.file_system == file_system).collect();
+        let sequences: Vec<_> =
+            all.iter().filter(|sequence| sequence.file_system == file_system).step_by(nth).collect();
         let real: usize = sequences.iter().map(|sequence| distinct_outcomes(sequence)).sum();
         println!("{name}: {} sequences had {real} distinct outcomes", sequences.len());
         for model in [file_system, Posix] {
@@ -136,13 +137,13 @@ fn distinct_outcomes(sequence: &Sequence) -> usize {
 
 #[test]
 fn the_models_allow_all_of_the_sample() {
-    check(SAMPLE);
+    check(SAMPLE, if seeds::is_search() { 1 } else { 8 });
 }
 
 #[test]
 #[ignore = "needs a record, which `.ci/run filesystems` makes"]
 fn the_models_allow_all_of_a_fresh_record() {
-    check(&std::fs::read_to_string(std::env::var("RECORD").expect("RECORD names a file")).unwrap());
+    check(&std::fs::read_to_string(std::env::var("RECORD").expect("RECORD names a file")).unwrap(), 1);
 }
 
 #[test]

@@ -1,7 +1,9 @@
 //! Histories with many unknown outcomes, and the number of steps within which they must be decided.
+//!
+//! These searches take millions of steps, so they are not unit tests, which are compiled without optimisation.
 
-use super::*;
-use crate::models::{Counter, CounterOp, CounterRet, Register, RegisterOp, RegisterRet};
+use seedbed_check::linearizable::{Linearizability, Model, Operation, Outcome, check};
+use seedbed_check::models::{Counter, CounterOp, CounterRet, Register, RegisterOp, RegisterRet};
 
 fn operation<O, R>(op: O, invoked: u64, outcome: Outcome<R>) -> Operation<O, R> {
     Operation { process: 0, op, invoked, outcome }
