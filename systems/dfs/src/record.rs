@@ -93,6 +93,8 @@ mod tests {
     use super::*;
 
     proptest! {
+        #![proptest_config(seeds::cases(32, 1_000))]
+
         /// Between records there may be anything, also records that belong elsewhere.
         #[test]
         fn all_records_are_found_and_nothing_else(

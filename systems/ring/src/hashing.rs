@@ -236,7 +236,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..ProptestConfig::default() })]
+        #![proptest_config(seeds::cases(10, 200))]
 
         /// For any layout: owners are distinct, in distinct zones while there are zones, and all other nodes are
         /// fallbacks. No node exceeds the load bound.

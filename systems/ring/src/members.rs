@@ -167,7 +167,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { cases: 100, failure_persistence: None, ..ProptestConfig::default() })]
+        #![proptest_config(seeds::cases(20, 500))]
 
         /// Two tables that are merged in either order are equal.
         #[test]

@@ -109,7 +109,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { cases: 100, failure_persistence: None, ..ProptestConfig::default() })]
+        #![proptest_config(seeds::cases(20, 500))]
 
         /// An incrementally updated tree equals a rebuilt one.
         #[test]

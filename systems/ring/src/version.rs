@@ -224,7 +224,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
+        #![proptest_config(seeds::cases(32, 1_000))]
 
         /// Three replicas that write and merge at random converge, in whatever order they merge.
         #[test]

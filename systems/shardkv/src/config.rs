@@ -230,6 +230,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(seeds::cases(32, 1_000))]
+
         #[test]
         fn balanced_with_the_fewest_moves(
             owners in prop::collection::vec(prop::option::of(1..5_u16), 1..7),

@@ -1,9 +1,8 @@
 //! Whatever the table of the directory's protocol says can happen does happen. And which settings are errors.
 
-use std::sync::{Arc, Mutex};
+use std::sync::mpsc;
 
 use cache::directory::table::{INPUTS, STATES, step};
-use seedbed::collections::Set;
 use seedbed::scenario::examine;
 use seedbed::trace::{Kind, Record, Recorder};
 use seedbed::{Outcome, RunOptions, Scenario, run};
@@ -15,29 +14,21 @@ const SCENARIOS: Scenarios = Scenarios::of(cache::system);
 fn every_cell_of_the_table_is_reached() {
     let cells = STATES.iter().flat_map(|state| INPUTS.iter().map(move |input| (*state, *input)));
     let possible = cells.filter(|(state, input)| step(*state, *input).is_some());
-    let mut left: Set<String> =
-        possible.map(|(state, input)| format!("state: {state:?}, input: {input:?} }}")).collect();
+    let cells: Vec<String> = possible.map(|(state, input)| format!("state: {state:?}, input: {input:?}")).collect();
     let swarm = SCENARIOS.load("swarm");
-    for seed in 0..400 {
-        let reached = Arc::new(Mutex::new(Set::new()));
-        let heard = reached.clone();
+    seeds::reach(&Vec::from_iter(cells.iter().map(String::as_str)), 400, |seed| {
+        let (sink, reached) = mpsc::channel();
         let hear = move |record: Record| {
             if record.text.starts_with("cache.step") {
                 let at = record.text.find("state:").expect("a step has a state");
-                heard.lock().unwrap().insert(record.text[at..].to_owned());
+                sink.send(record.text[at..].trim_end_matches(" }").to_owned()).unwrap();
             }
         };
         let recorder = Some(Recorder::new(Box::new(hear)).only([Kind::Event]));
         let report = run(&*cache::system(), &swarm, seed, RunOptions::default().recorder(recorder)).unwrap();
         assert_eq!(report.outcome, Outcome::Pass, "seed {seed}: {:?}", report.failure);
-        let reached = reached.lock().unwrap();
-        left.retain(|cell| !reached.contains(cell));
-        if left.is_empty() {
-            println!("all cells within {} seeds", seed + 1);
-            return;
-        }
-    }
-    panic!("never reached: {left:?}");
+        Vec::from_iter(reached.try_iter())
+    });
 }
 
 #[test]

@@ -2,11 +2,13 @@
 //! the code that they share is compiled and linked once.
 
 mod cache;
+mod dfs;
 mod journal;
 mod kv;
 mod mapreduce;
 mod primary_backup;
 mod raft;
+mod ring;
 mod rsm;
 mod shardkv;
 mod storage;

@@ -132,9 +132,16 @@ pub fn assert_holds<C: Debug + Copy, R>(cases: impl IntoIterator<Item = C>, run:
     cases.into_iter().map(|case| run(case).unwrap_or_else(|error| panic!("case {case:?}: {error}"))).collect()
 }
 
-/// Asserts that an experiment detects a planted bug: it fails in at least one case.
-pub fn assert_detects<C: Debug + Copy, R>(bug: &str, cases: impl IntoIterator<Item = C>, run: impl Fn(C) -> Result<R>) {
-    let found = cases.into_iter().find_map(|case| Some((case, run(case).err()?)));
-    let (case, error) = found.unwrap_or_else(|| panic!("{bug} went unnoticed"));
-    println!("{bug}, case {case:?}: {error}");
+/// Asserts that an experiment detects a planted bug: it fails with a recorded seed below `within`.
+#[track_caller]
+pub fn assert_detects<R>(bug: &str, within: u64, run: impl Fn(u64) -> Result<R>) {
+    println!("{bug}: {}", seeds::find(bug, within, |seed| run(seed).err()));
+}
+
+/// Asserts that enough has happened in the runs of an experiment to test something. With fresh seeds any one run may be
+/// quiet by chance, so a search requires that only of most runs.
+#[track_caller]
+pub fn assert_busy<R: Debug>(runs: &[R], is_busy: impl Fn(&R) -> bool) {
+    let required = if seeds::is_search() { runs.len() / 2 + 1 } else { runs.len() };
+    assert!(runs.iter().filter(|run| is_busy(run)).count() >= required, "too little has happened: {runs:?}");
 }

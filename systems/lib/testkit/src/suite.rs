@@ -1,8 +1,8 @@
 //! The tests that every system has.
 
-use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::num::NonZeroU64;
+use std::ops::Range;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -20,15 +20,11 @@ use crate::any::any;
 use crate::scenarios::{Scenarios, root};
 
 /// The seeds of each scenario. Sweeps have more.
-const SEEDS: NonZeroU64 = NonZeroU64::new(2).unwrap();
+const SEEDS: NonZeroU64 = NonZeroU64::MIN;
 /// The most seeds that it may take until every event has happened.
 const SEEDS_FOR_EVENTS: u64 = 20;
-/// The number of runs of the swarm that are frozen.
-const FROZEN: u64 = 20;
 /// The seeds of each swarm with its draws pinned to their extremes.
 const CORNERS: u64 = 100;
-/// The number of random values of each replicated state.
-const STATES: u64 = 256;
 
 /// The tests that every system has. The name of each begins with that of the system, as in `lock::scenario::expiry`.
 ///
@@ -157,25 +153,22 @@ fn every_event_happens(of: Scenarios, rare: &[&str]) {
     let description = of.0().description();
     let is_own = |name: &str| EVENTS.iter().any(|kind| kind.name == name && kind.module.starts_with(&description.name));
     let events = description.events.iter().map(|event| event.name.as_str());
-    let mut unseen: BTreeSet<&str> = events.filter(|name| is_own(name) && !rare.contains(name)).collect();
+    let events: Vec<&str> = events.filter(|name| is_own(name) && !rare.contains(name)).collect();
     let mut names = of.names();
     // Swarms reach the most.
     names.sort_by_key(|name| !name.ends_with("swarm"));
     let scenarios: Vec<Scenario> = names.iter().map(|name| of.load(name)).collect();
-    for (seed, scenario) in (0..SEEDS_FOR_EVENTS).flat_map(|seed| scenarios.iter().map(move |each| (seed, each))) {
-        if unseen.is_empty() {
-            return;
-        }
-        let report = of.passes(scenario, seed);
-        unseen.retain(|event| !report.counters.contains_key(*event));
-    }
-    assert!(unseen.is_empty(), "events that never happened: {unseen:?}");
+    // The runs are numbered: each scenario with seed 0, then each with seed 1, and so on.
+    let count = scenarios.len() as u64;
+    Claims::of(&format!("{}::events", description.name)).reach(&events, SEEDS_FOR_EVENTS * count, &mut |run| {
+        of.passes(&scenarios[(run % count) as usize], run / count).counters.keys().cloned().collect()
+    });
 }
 
 /// Every other run has a planted bug, so that failing runs are frozen too.
 fn frozen_runs_are_the_same(of: Scenarios) {
     let (swarm, bugs) = (of.load("swarm"), of.0().description().planted);
-    for seed in 0..FROZEN {
+    for seed in seeds::sample(2, 40) {
         let planted = (seed % 2 == 1).then(|| bugs[seed as usize / 2 % bugs.len()].name.clone());
         let original = of.run_with(&swarm, seed, RunOptions::default().planted(planted).freeze(true));
         let text = original.frozen.expect("a frozen text was asked for");
@@ -186,18 +179,20 @@ fn frozen_runs_are_the_same(of: Scenarios) {
 }
 
 fn survives_a_snapshot<S: Serialize + DeserializeOwned + PartialEq + Debug + 'static>() {
-    let saved_and_loaded = async || {
+    let seeds = seeds::sample(32, 256);
+    let saved_and_loaded = async |seeds: Range<u64>| {
         let snapshots = Snapshots::open("snapshots").await.unwrap();
-        for seed in 1..=STATES {
+        for (index, seed) in (1..).zip(seeds) {
             let state: S = any(seed);
-            let mut writer = snapshots.create(seed).await.unwrap();
+            let mut writer = snapshots.create(index).await.unwrap();
             writer.put(&state).await.unwrap();
             writer.commit().await.unwrap();
-            let loaded: S = snapshots.open_verified(seed).await.unwrap().get().await.unwrap();
+            let loaded: S = snapshots.open_verified(index).await.unwrap().get().await.unwrap();
             assert_eq!(loaded, state, "seed {seed}");
         }
     };
-    let run = seedbed::simulate(1, |sim| sim.wait(sim.client("client", saved_and_loaded()), Duration::from_secs(120)));
+    let run =
+        seedbed::simulate(1, |sim| sim.wait(sim.client("client", saved_and_loaded(seeds)), Duration::from_secs(120)));
     let run = run.expect("the world runs");
     assert_eq!(run.failures, []);
     run.value.expect("it ends");

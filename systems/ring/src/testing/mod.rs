@@ -6,8 +6,6 @@ pub mod metrics;
 pub mod operator;
 mod params;
 mod system;
-#[cfg(test)]
-mod tests;
 pub mod workload;
 
 pub use params::Params;

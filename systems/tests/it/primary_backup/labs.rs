@@ -24,7 +24,9 @@ use testkit::experiments::{Driver, has_value, ms, simulation, unreliable};
 /// How long a client tries before it gives up: longer than any single fault here takes to be repaired.
 const TIMEOUT: Duration = Duration::from_secs(8);
 /// How many seeds each behaviour is shown with.
-const SEEDS: std::ops::Range<u64> = 0..8;
+fn sample() -> std::ops::Range<u64> {
+    seeds::sample(2, 24)
+}
 
 /// A view service and servers.
 struct Lab<'a> {
@@ -127,7 +129,7 @@ fn assert_holds<R: Send + PartialEq + std::fmt::Debug>(
     expected: &R,
     experiment: impl Fn(&mut Lab) -> R + Sync,
 ) {
-    experiments::assert_holds(SEEDS, |seed| has_value(run(seed, None, network, servers, &experiment), expected));
+    experiments::assert_holds(sample(), |seed| has_value(run(seed, None, network, servers, &experiment), expected));
 }
 
 /// Asserts that an experiment detects a planted bug: with some seed it does not end as it should.
@@ -138,7 +140,7 @@ fn assert_detects<R: Send + PartialEq + std::fmt::Debug>(
     expected: &R,
     experiment: impl Fn(&mut Lab) -> R + Sync,
 ) {
-    experiments::assert_detects(bug, SEEDS, |seed| {
+    experiments::assert_detects(bug, 8, |seed| {
         has_value(run(seed, Some(bug), network, servers, &experiment), expected)
     });
 }
@@ -176,7 +178,7 @@ mod basic_fail {
     #[test]
     fn the_view_service_is_not_asked_for_every_operation() {
         const PUTS: u64 = 100;
-        for seed in SEEDS {
+        for seed in sample() {
             let run = run(seed, None, LinkConfig::default(), 2, |lab| {
                 lab.settle()?;
                 let (before, began) = (lab.sim.received(lab.view), lab.now());
@@ -205,7 +207,7 @@ mod basic_fail {
 
     #[test]
     fn the_backup_takes_over_within_ten_pings() {
-        for seed in SEEDS {
+        for seed in sample() {
             let run = run(seed, None, LinkConfig::default(), 2, |lab| {
                 lab.put("a", "1")?;
                 let (primary, backup) = lab.settle()?;

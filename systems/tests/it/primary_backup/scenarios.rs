@@ -10,13 +10,14 @@ fn a_seed_has_one_digest_in_any_order_and_company() {
     let digests = |seeds: Vec<u64>| -> Vec<(u64, String)> {
         seeds.into_iter().map(|seed| (seed, SCENARIOS.run(&swarm, seed).digest)).collect()
     };
-    let forward = digests((0..24).collect());
-    let mut backward = digests((0..24).rev().collect());
+    let seeds = seeds::sample(4, 24);
+    let forward = digests(seeds.clone().collect());
+    let mut backward = digests(seeds.clone().rev().collect());
     backward.reverse();
     assert_eq!(forward, backward);
     let (even, odd) = std::thread::scope(|scope| {
-        let even = scope.spawn(|| digests((0..24).step_by(2).collect()));
-        let odd = digests((1..24).step_by(2).collect());
+        let even = scope.spawn(|| digests(seeds.clone().step_by(2).collect()));
+        let odd = digests(seeds.clone().skip(1).step_by(2).collect());
         (even.join().expect("no panic"), odd)
     });
     for pair in even.into_iter().chain(odd) {

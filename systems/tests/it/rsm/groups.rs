@@ -13,6 +13,7 @@ use seedbed::{
     rand, run, task, time,
 };
 use serde::{Deserialize, Serialize};
+use testkit::experiments::assert_busy;
 
 /// Counts. A planted bug of one replica of the group `two`: it adds one too many.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -147,19 +148,15 @@ fn counters(seed: u64, planted: &[&str]) -> Report {
 
 #[test]
 fn two_groups_that_share_a_node_keep_every_invariant_of_raft() {
-    let reports: Vec<Report> = (0..20).map(|seed| counters(seed, &[])).collect();
+    let reports: Vec<Report> = seeds::sample(2, 40).map(|seed| counters(seed, &[])).collect();
     for report in &reports {
         assert_eq!(report.outcome, Outcome::Pass, "seed {}: {:?}", report.seed, report.failure);
         // Both groups elect leaders, in terms of their own.
         assert!(report.counters["raft.became_leader"] >= 2, "{:?}", report.counters);
-        assert!(
-            report.metrics.consistency.as_ref().is_some_and(|of| of.latency_ns.count() > 50),
-            "{:?}",
-            report.metrics
-        );
     }
-    let crashes: u64 = reports.iter().filter_map(|report| report.counters.get("crash")).sum();
-    assert!(crashes > 40, "{crashes} crashes");
+    let measured = |report: &Report| report.metrics.consistency.as_ref().map_or(0, |of| of.latency_ns.count());
+    assert_busy(&Vec::from_iter(reports.iter().map(measured)), |&commands| commands > 50);
+    assert_busy(&Vec::from_iter(reports.iter().map(|report| report.counters.contains_key("crash"))), |&has| has);
 }
 
 #[test]

@@ -16,7 +16,9 @@ use testkit::experiments::{Driver, has_value, ms, simulation};
 use super::counter::Counter;
 
 /// How many seeds each behaviour is shown with.
-const SEEDS: std::ops::Range<u64> = 0..6;
+fn sample() -> std::ops::Range<u64> {
+    seeds::sample(3, 30)
+}
 const SERVERS: u64 = 3;
 /// How long a client tries.
 const PATIENCE: Duration = Duration::from_secs(8);
@@ -150,7 +152,7 @@ fn assert_holds<R: Send + PartialEq + std::fmt::Debug>(
     experiment: impl Fn(&Lab) -> R + Sync,
 ) {
     let reads = |seed: u64| [Reads::Log, Reads::Index, Reads::Lease][seed as usize % 3];
-    experiments::assert_holds(SEEDS, |seed| has_value(run(seed, network, reads(seed), &experiment), expected));
+    experiments::assert_holds(sample(), |seed| has_value(run(seed, network, reads(seed), &experiment), expected));
 }
 
 #[test]
@@ -184,7 +186,7 @@ fn another_leader_goes_on_when_the_leader_crashes() {
 /// Clients of a leader that is cut off get no replies from it, and hear that soon after it is back.
 #[test]
 fn a_leader_that_is_cut_off_executes_nothing() {
-    for seed in SEEDS {
+    for seed in sample() {
         let run = run(seed, LinkConfig::default(), Reads::Index, |lab| {
             lab.add(1)?;
             let deposed = lab.leader()?;

@@ -24,7 +24,9 @@ pub(crate) use testkit::experiments::{ms, unreliable};
 /// How long a client tries before it gives up: longer than any single fault here takes to be repaired.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 /// How many seeds each behaviour is shown with.
-pub(crate) const SEEDS: std::ops::Range<u64> = 0..4;
+pub(crate) fn sample() -> std::ops::Range<u64> {
+    seeds::sample(1, 8)
+}
 
 /// Ten shards, as in the lab; the first group owns them all.
 pub(crate) fn params(groups: Gid) -> Params {
@@ -261,7 +263,7 @@ pub(crate) fn assert_holds<R: Send + PartialEq + Debug>(
     expected: &R,
     experiment: impl Fn(&mut Lab) -> R + Sync,
 ) {
-    experiments::assert_holds(SEEDS, |seed| has_value(run(seed, None, network, params, &experiment), expected));
+    experiments::assert_holds(sample(), |seed| has_value(run(seed, None, network, params, &experiment), expected));
 }
 
 /// Asserts that an experiment detects a planted bug: with some seed it does not end as it should.
@@ -272,7 +274,5 @@ pub(crate) fn assert_detects<R: Send + PartialEq + Debug>(
     expected: &R,
     experiment: impl Fn(&mut Lab) -> R + Sync,
 ) {
-    experiments::assert_detects(bug, SEEDS, |seed| {
-        has_value(run(seed, Some(bug), network, params, &experiment), expected)
-    });
+    experiments::assert_detects(bug, 4, |seed| has_value(run(seed, Some(bug), network, params, &experiment), expected));
 }

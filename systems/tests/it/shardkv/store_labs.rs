@@ -311,7 +311,7 @@ fn challenge_1_what_is_handed_over_is_deleted() {
     // Three replicas of thirty keys, of which three may be there twice, and 6000 bytes for each replica: the course's
     // limit.
     let limit = 3 * ((30 - 3) * VALUE + 2 * 3 * VALUE + 6_000);
-    for seed in SEEDS {
+    for seed in sample() {
         // As the course's limit of one byte: a snapshot after each entry.
         let params = Params { expansion_percent: 0, ..with_snapshots(3, 1) };
         let run = run(seed, None, LinkConfig::default(), &params, stored);
@@ -377,7 +377,7 @@ fn many_groups_join_and_leave() {
 #[test]
 fn progress_during_joins_and_leaves() {
     // Gets of shards that stay with the first group, in four seconds of changes.
-    for seed in SEEDS {
+    for seed in sample() {
         let run = run(seed, None, LinkConfig::default(), &params(3), |lab| {
             lab.put_all(KEYS)?;
             let reader = lab.client(async |client| {

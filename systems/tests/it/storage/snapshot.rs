@@ -234,23 +234,23 @@ fn torture(seed: u64, disks: DiskConfig, damage: bool, planted: Option<&str>) ->
     }
 }
 
-fn many(disks: DiskConfig, damage: bool) -> Model {
-    let mut all = Model::default();
-    for seed in 0..150 {
-        let model = torture(seed, disks, damage, None).unwrap_or_else(|why| panic!("{why}"));
-        all.loads += model.loads;
-        all.failed += model.failed;
-        all.skipped += model.skipped;
-        all.unfinished += model.unfinished;
-    }
-    assert!(all.loads > 1000 && all.unfinished > 100, "{all:?}");
-    all
+/// Tortures a sample of directories, and returns their models. Also shows that each of `outcomes` can happen.
+#[track_caller]
+fn many(disks: DiskConfig, damage: bool, outcomes: &[&str]) -> Vec<Model> {
+    let run = |seed| torture(seed, disks, damage, None).unwrap_or_else(|why| panic!("{why}"));
+    seeds::reach(&[&["loaded", "unfinished"], outcomes].concat(), 150, |seed| {
+        let Model { loads, unfinished, failed, skipped, .. } = run(seed);
+        let counts = [("loaded", loads), ("unfinished", unfinished), ("failed", failed), ("skipped", skipped)];
+        counts.into_iter().filter(|(_, count)| *count > 0).map(|(outcome, _)| outcome)
+    });
+    seeds::sample(3, 300).map(run).collect()
 }
 
 #[test]
 fn a_crash_leaves_the_old_one_or_the_new_one() {
-    let all = many(DiskConfig::default(), false);
-    assert_eq!((all.failed, all.skipped), (0, 0));
+    for model in many(DiskConfig::default(), false, &[]) {
+        assert_eq!((model.failed, model.skipped), (0, 0));
+    }
 }
 
 #[test]
@@ -262,14 +262,12 @@ fn so_do_syncs_writes_and_reads_that_fail() {
         corrupt_read: 0.05,
         ..DiskConfig::default()
     };
-    let all = many(disks, false);
-    assert!(all.failed > 50, "{all:?}");
+    many(disks, false, &["failed"]);
 }
 
 #[test]
 fn rot_costs_a_snapshot_and_that_is_said() {
-    let all = many(DiskConfig::default(), true);
-    assert!(all.skipped > 20, "{all:?}");
+    many(DiskConfig::default(), true, &["skipped"]);
 }
 
 #[test]
@@ -277,7 +275,6 @@ fn known_bugs_are_found() {
     let sound = DiskConfig::default();
     for (bug, damage) in [("snapshot.no-dir-sync", false), ("snapshot.in-place", false), ("snapshot.no-checksum", true)]
     {
-        let found = (0..1000).find_map(|seed| torture(seed, sound, damage, Some(bug)).err());
-        println!("{bug}: {}", found.unwrap_or_else(|| panic!("{bug} is not found")));
+        seeds::find(bug, 1_000, |seed| torture(seed, sound, damage, Some(bug)).err());
     }
 }

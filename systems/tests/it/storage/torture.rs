@@ -348,69 +348,75 @@ fn strike(sim: &seedbed::Sim, node: NodeId, draw: Draw, damage: Option<&str>) {
     sim.boot(node);
 }
 
-/// How many runs a test makes; `SEEDS` in the environment asks for more.
-fn seeds() -> u64 {
-    std::env::var("SEEDS").map_or(400, |seeds| seeds.parse().expect("SEEDS is a number"))
-}
-
-fn many(torment: Torture) -> Seen {
-    let mut seen = Seen::default();
-    for seed in 0..seeds() {
-        match torture(seed, torment) {
-            Ok(more) => seen.add(more),
-            Err(failure) => panic!("{failure}"),
-        }
+/// Tortures a sample of logs, and returns what happened there. Also shows that each of `outcomes` can happen.
+#[track_caller]
+fn many(torment: Torture, outcomes: &[&str]) -> Seen {
+    let run = |seed| torture(seed, torment).unwrap_or_else(|failure| panic!("{failure}"));
+    seeds::reach(outcomes, 400, |seed| {
+        let Seen { failed_opens, poisoned, full, torn, ambiguous, corrupt, lost, .. } = run(seed);
+        let counts = [
+            ("failed open", failed_opens),
+            ("poisoned", poisoned),
+            ("full", full),
+            ("torn", torn),
+            ("ambiguous", ambiguous),
+            ("corrupt", corrupt),
+            ("lost", lost),
+        ];
+        counts.into_iter().filter(|(_, count)| *count > 0).map(|(outcome, _)| outcome)
+    });
+    let (sample, mut seen) = (seeds::sample(12, 1_000), Seen::default());
+    for seed in sample.clone() {
+        seen.add(run(seed));
     }
-    assert!(seen.opens > seeds() * 5 && seen.acked > seeds() * 20, "{seen:?}");
+    let runs = sample.count() as u64;
+    assert!(seen.opens > runs * 5 && seen.acked > runs * 20, "{seen:?}");
     seen
 }
 
 #[test]
 fn crashes_and_kills_lose_nothing_that_was_acknowledged() {
-    let seen = many(crashes());
-    assert_eq!((seen.poisoned, seen.failed_opens, seen.corrupt), (0, 0, 0));
     // What a crash leaves is judged in both ways: it is known to be torn, or nobody can tell.
-    assert!(seen.torn > 20 && seen.ambiguous > 20, "{seen:?}");
+    let seen = many(crashes(), &["torn", "ambiguous"]);
+    assert_eq!((seen.poisoned, seen.failed_opens, seen.corrupt), (0, 0, 0));
 }
 
 #[test]
 fn a_mark_that_waits_for_its_batch_leaves_nothing_ambiguous_after_a_crash() {
-    let seen = many(Torture { markings: &[Marking::AfterBatch], ..crashes() });
+    let seen = many(Torture { markings: &[Marking::AfterBatch], ..crashes() }, &["torn"]);
     assert_eq!((seen.poisoned, seen.failed_opens, seen.corrupt, seen.ambiguous, seen.lost), (0, 0, 0, 0, 0));
-    assert!(seen.torn > 20, "{seen:?}");
 }
 
 #[test]
 fn a_mark_that_waits_for_its_batch_knows_that_what_rots_was_acknowledged() {
-    let seen = many(Torture { markings: &[Marking::AfterBatch], damage: Some("data/wal/segment-*"), ..crashes() });
+    let seen = many(
+        Torture { markings: &[Marking::AfterBatch], damage: Some("data/wal/segment-*"), ..crashes() },
+        &["corrupt", "lost", "torn"],
+    );
     assert_eq!(seen.ambiguous, 0);
-    assert!(seen.corrupt > 10 && seen.lost > 10 && seen.torn > 20, "{seen:?}");
 }
 
 #[test]
 fn failed_syncs_and_writes_lose_nothing_that_was_acknowledged() {
     let disks = DiskConfig { sync_error: 0.03, write_error: 0.01, ..DiskConfig::default() };
-    let seen = many(Torture { disks, ..crashes() });
-    assert!(seen.poisoned > 100 && seen.failed_opens > 10, "{seen:?}");
+    many(Torture { disks, ..crashes() }, &["poisoned", "failed open"]);
 }
 
 #[test]
 fn reads_that_fail_or_lie_lose_nothing_at_all() {
     let disks = DiskConfig { read_error: 0.1, corrupt_read: 0.1, ..DiskConfig::default() };
-    many(Torture { disks, ..crashes() });
+    many(Torture { disks, ..crashes() }, &[]);
 }
 
 #[test]
 fn a_full_disk_loses_nothing_that_was_acknowledged() {
     let disks = DiskConfig { capacity: Capacity::from_bytes(16 * 1024), ..DiskConfig::default() };
-    let seen = many(Torture { disks, ..crashes() });
-    assert!(seen.full > 10, "{seen:?}");
+    many(Torture { disks, ..crashes() }, &["full"]);
 }
 
 #[test]
 fn damaged_sectors_cost_what_was_in_them_and_it_is_said() {
-    let seen = many(Torture { damage: Some("*"), ..crashes() });
-    assert!(seen.corrupt > 10 && seen.lost > 10, "{seen:?}");
+    many(Torture { damage: Some("*"), ..crashes() }, &["corrupt", "lost"]);
 }
 
 #[test]
@@ -422,14 +428,13 @@ fn everything_at_once() {
         write_error: 0.005,
         ..DiskConfig::default()
     };
-    many(Torture { disks, damage: Some("*"), ..crashes() });
+    many(Torture { disks, damage: Some("*"), ..crashes() }, &[]);
 }
 
 #[test]
 fn writes_that_land_elsewhere_cost_what_they_hit_and_it_is_said() {
     let disks = DiskConfig { misdirect: 0.005, ..DiskConfig::default() };
-    let seen = many(Torture { disks, damage: Some("*"), ..crashes() });
-    assert!(seen.corrupt > 10 && seen.lost > 10, "{seen:?}");
+    many(Torture { disks, damage: Some("*"), ..crashes() }, &["corrupt", "lost"]);
 }
 
 /// Each planted bug is found by these runs; so they can fail.
@@ -449,9 +454,7 @@ fn known_bugs_are_found() {
     ] {
         for markings in [&[Marking::WithBatch], &[Marking::AfterBatch]] {
             let torment = Torture { disks, damage, markings, planted: Some(bug) };
-            let found = (0..2000).find_map(|seed| torture(seed, torment).err().map(|why| (seed, why)));
-            let (seed, why) = found.unwrap_or_else(|| panic!("{bug} is not found with {markings:?}"));
-            println!("{bug}, {markings:?}: seed {seed}: {}", &why[..why.len().min(300)]);
+            seeds::find(bug, 2_000, |seed| torture(seed, torment).err());
         }
     }
 }

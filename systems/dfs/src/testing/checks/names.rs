@@ -140,6 +140,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(seeds::cases(32, 1_000))]
+
         /// The master's names do what the specification says.
         #[test]
         fn the_master_does_as_specified(ops in prop::collection::vec((0..4, path(), path()), 0..30)) {

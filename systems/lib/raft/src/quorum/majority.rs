@@ -118,7 +118,8 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+        #![proptest_config(seeds::cases(32, 1_000))]
+
         #[test]
         fn what_a_quorum_has_reached_is_the_highest_that_enough_voters_have(reached in prop::collection::vec(0u64..20, 1..10)) {
             let majority = of(reached.len() as u64);

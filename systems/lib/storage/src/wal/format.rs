@@ -180,6 +180,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(seeds::cases(32, 1_000))]
+
         #[test]
         fn a_name_is_read_as_it_was_written(name in names()) {
             prop_assert_eq!(Name::parse(&name.file_name()), Some(name));

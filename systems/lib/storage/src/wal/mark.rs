@@ -227,6 +227,8 @@ mod tests {
     use super::*;
 
     proptest! {
+        #![proptest_config(seeds::cases(32, 1_000))]
+
         #[test]
         fn a_mark_is_read_as_it_was_written_and_where_it_was_written(
             numbers in any::<[u64; 6]>(),

@@ -21,7 +21,9 @@ pub(crate) use testkit::experiments::{Result, ensure, ms};
 use super::handle::{ClientHandle, History};
 
 /// How many seeds each behaviour is shown with, one for each way to read.
-pub(crate) const SEEDS: std::ops::Range<u64> = 0..3;
+pub(crate) fn sample() -> std::ops::Range<u64> {
+    seeds::sample(3, 9)
+}
 /// The longest that an experiment may last.
 const LONGEST: Duration = Duration::from_secs(120);
 /// How much the judge of a history may think.
@@ -246,7 +248,7 @@ fn judge(history: &[Operation<StoreOp, StoreRet>]) -> Result {
 }
 
 /// One run of an experiment: what it came to, if clients and replicas saw nothing wrong.
-fn run<R: Send>(
+pub(crate) fn run<R: Send>(
     seed: u64,
     bug: Option<&str>,
     config: &LabConfig,
@@ -268,10 +270,10 @@ fn run<R: Send>(
 
 /// Asserts that an experiment ends as it should, with every seed. What it came to.
 pub(crate) fn assert_holds<R: Send>(config: &LabConfig, experiment: impl Fn(&Lab) -> Result<R> + Sync) -> Vec<R> {
-    experiments::assert_holds(SEEDS, |seed| run(seed, None, config, &experiment))
+    experiments::assert_holds(sample(), |seed| run(seed, None, config, &experiment))
 }
 
 /// Asserts that an experiment detects a planted bug: with some seed it does not end as it should.
 pub(crate) fn assert_detects<R: Send>(bug: &str, config: &LabConfig, experiment: impl Fn(&Lab) -> Result<R> + Sync) {
-    experiments::assert_detects(bug, SEEDS, |seed| run(seed, Some(bug), config, &experiment));
+    experiments::assert_detects(bug, 3, |seed| run(seed, Some(bug), config, &experiment));
 }

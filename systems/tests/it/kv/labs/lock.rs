@@ -1,6 +1,7 @@
 //! A lock made of compare-and-swap: nobody holds it while another does.
 
 use seedbed::time;
+use testkit::experiments::assert_busy;
 
 use super::handle::ClientHandle;
 use super::lab::{Lab, LabConfig, Result, assert_detects, assert_holds, ensure, ms, servers};
@@ -52,10 +53,10 @@ fn mutual_exclusion(lab: &Lab, clients: u64) -> Result<u64> {
 
 fn shows_mutual_exclusion(config: &LabConfig) {
     let failures = assert_holds(config, |lab| mutual_exclusion(lab, 1));
-    assert_eq!(failures, [0; 3], "one client alone waits for nobody");
+    assert!(failures.iter().all(|&failures| failures == 0), "one client alone waits for nobody");
     let failures = assert_holds(config, |lab| mutual_exclusion(lab, 5));
     println!("{failures:?} attempts to get the lock failed");
-    assert!(failures.iter().all(|&failures| failures > 20), "{failures:?}");
+    assert_busy(&failures, |&failures| failures > 20);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Each command is executed once, however often it is sent.
 
 use seedbed::{rand, time};
+use testkit::experiments::assert_busy;
 
 use super::lab::{Lab, Result, assert_detects, assert_holds, ensure, ms, servers};
 
@@ -41,7 +42,7 @@ fn appends_to_one_key_are_executed_once_each_and_in_order() {
     let config = servers(3).unreliable();
     let lost = assert_holds(&config, one_key);
     println!("{lost:?} messages were lost");
-    assert!(lost.iter().all(|&lost| lost > 30), "{lost:?} messages were lost");
+    assert_busy(&lost, |&lost| lost > 30);
     for bug in ["rsm.executes-again", "rsm.client-counts-attempts"] {
         assert_detects(bug, &config, one_key);
     }
@@ -81,10 +82,7 @@ fn count_by_swaps(lab: &Lab) -> Result<(u64, u64)> {
 #[test]
 fn as_many_swaps_succeed_as_the_value_says() {
     for config in [servers(3), servers(3).unreliable()] {
-        for (swapped, not) in assert_holds(&config, count_by_swaps) {
-            println!("{swapped} swapped, {not} did not");
-            assert!(swapped >= 10 && not >= 10, "{swapped} swapped, {not} did not");
-        }
+        assert_busy(&assert_holds(&config, count_by_swaps), |&(swapped, not)| swapped >= 10 && not >= 10);
     }
     assert_detects("rsm.reply-recomputed", &servers(3).unreliable(), count_by_swaps);
     assert_detects("kv.swap-in-two-steps", &servers(3), count_by_swaps);

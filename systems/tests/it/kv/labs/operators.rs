@@ -10,6 +10,7 @@ use raft::testing::operator::{MembershipArgs, TransferArgs};
 use rsm::testing::operator;
 use seedbed::Job;
 use seedbed::check::linearizable::Outcome;
+use testkit::experiments::assert_busy;
 
 use super::generic::{Generic, agree, client};
 use super::lab::{Lab, Result, assert_holds, ensure, ms, servers};
@@ -71,9 +72,9 @@ fn transfers(lab: &Lab) -> Result<(u64, Duration)> {
 
 #[test]
 fn leadership_is_handed_over_under_load() {
-    for (writes, longest) in assert_holds(&servers(3), transfers) {
-        println!("{writes} writes; the longest operation took {longest:?}");
-        assert!(writes > 50, "{writes} writes");
+    let runs = assert_holds(&servers(3), transfers);
+    assert_busy(&runs, |&(writes, _)| writes > 50);
+    for (_, longest) in runs {
         // Election timeouts are 300 ms and more: nobody waited for one.
         assert!(longest < ms(300), "an operation took {longest:?}");
     }
@@ -121,8 +122,5 @@ fn members_change(lab: &Lab) -> Result<(u64, u64)> {
 fn members_change_under_load() {
     let mut config = servers(3);
     config.params.spares = 2;
-    for (writes, after) in assert_holds(&config, members_change) {
-        println!("{writes} writes; {after} operations by the new members alone");
-        assert!(writes > 50 && after > 50, "{writes} writes, {after} operations by the new members alone");
-    }
+    assert_busy(&assert_holds(&config, members_change), |&(writes, after)| writes > 50 && after > 50);
 }

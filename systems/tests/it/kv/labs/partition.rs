@@ -7,11 +7,11 @@ use std::time::Duration;
 use kv::Params;
 use kv::store::{Command, Store};
 use rsm::service::{Reply, Service};
-use rsm::{PORT, Request, service};
+use rsm::{PORT, Reads, Request, service};
 use seedbed::{NodeId, Time, rpc, time};
 
 use super::handle::ClientHandle;
-use super::lab::{ELECTION, Lab, Result, assert_detects, assert_holds, ensure, ms, servers};
+use super::lab::{ELECTION, Lab, Result, assert_detects, assert_holds, ensure, ms, sample, servers};
 
 async fn wait_for(handle: &mut ClientHandle, begin: &Cell<bool>) -> Result {
     handle.expect("1", "13").await?;
@@ -41,9 +41,11 @@ fn one_partition(lab: &Lab, attempt_millis: u64) -> Result<[u128; 2]> {
         })
     };
     let (first, put) = (puts("other", "1", ms(0)), puts("1", "15", ms(20)));
-    let may = begin.clone();
+    // A leader that is cut off rightly answers gets until its lease ends, which is within an election timeout.
+    let (may, lease) = (begin.clone(), if lab.params.reads == Reads::Lease { ms(300) } else { Duration::ZERO });
     let get = lab.client(async move |handle| {
         wait_for(handle, &may).await?;
+        time::sleep(lease).await;
         handle.get("1").await
     });
     lab.sleep(ELECTION)?;
@@ -147,5 +149,5 @@ fn shutdown(lab: &Lab) -> Result<Vec<u128>> {
 fn who_waits_for_a_server_that_shuts_down_hears_of_it() {
     let took: Vec<_> = assert_holds(&servers(3), shutdown).into_iter().flatten().collect();
     println!("the last of {} who waited did so for {:?} ms", took.len(), took.iter().max());
-    assert!(took.len() == 300 && took.iter().all(|&took| took <= 3_000), "{took:?} ms");
+    assert!(took.len() == 100 * sample().count() && took.iter().all(|&took| took <= 3_000), "{took:?} ms");
 }

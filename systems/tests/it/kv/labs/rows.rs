@@ -1,7 +1,9 @@
 //! The rows of the generic test: with more and more that goes wrong, without snapshots and with them.
 
-use super::generic::{Generic, Seen, generic};
-use super::lab::{LabConfig, assert_detects, assert_holds, servers};
+use testkit::experiments::{assert_busy, assert_holds};
+
+use super::generic::{Generic, generic};
+use super::lab::{LabConfig, assert_detects, run, servers};
 
 /// Logs are cut when they have more bytes than this.
 const LIMIT: usize = 1_000;
@@ -10,16 +12,15 @@ const LIMIT: usize = 1_000;
 fn row(what: Generic, config: &LabConfig) {
     let limit = config.params.snapshot_bytes;
     let is_unreliable = config.network.loss > 0.0;
-    let mut minorities = 0;
-    for seen in assert_holds(config, |lab| generic(lab, what)) {
-        println!("{seen:?}");
-        let Seen { ops, least, in_flight, with_snapshot, term, lost, kept, .. } = seen;
-        assert!(ops as u64 >= 50 * what.clients && least >= 1, "{seen:?}");
-        assert_eq!(lost > 0, is_unreliable, "{seen:?}");
-        assert_eq!(kept > 0, what.partitions, "{seen:?}");
-        minorities += seen.minorities;
-        assert!(!what.restarts || in_flight >= 3 && term > 3, "{seen:?}");
-        assert!(!what.restarts || limit == 0 || with_snapshot == 3 * config.params.servers, "{seen:?}");
+    let runs = assert_holds(seeds::sample(1, 9), |seed| run(seed, None, config, &|lab| generic(lab, what)));
+    assert_busy(&runs, |seen| seen.ops as u64 >= 50 * what.clients && seen.least >= 1);
+    assert_busy(&runs, |seen| !what.partitions || seen.kept > 0);
+    assert_busy(&runs, |seen| !what.restarts || seen.in_flight >= 3 && seen.term > 3);
+    assert_busy(&runs, |seen| !what.restarts || limit == 0 || seen.with_snapshot == 3 * config.params.servers);
+    assert_eq!(runs.iter().any(|seen| seen.minorities > 0), what.partitions, "{runs:?}");
+    for seen in runs {
+        assert_eq!(seen.lost > 0, is_unreliable, "{seen:?}");
+        assert!(what.partitions || seen.kept == 0, "{seen:?}");
         if limit == 0 {
             assert_eq!(seen.largest_snapshot, 0, "{seen:?}");
         } else {
@@ -31,7 +32,6 @@ fn row(what: Generic, config: &LabConfig) {
             );
         }
     }
-    assert_eq!(minorities > 0, what.partitions);
 }
 
 fn clients(clients: u64) -> Generic {

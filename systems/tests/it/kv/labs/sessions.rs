@@ -8,6 +8,7 @@ use rsm::service::{Reply, Service};
 use rsm::{Outcome, PORT, Request, StateMachine, service};
 use seedbed::models::{StoreOp, StoreRet};
 use seedbed::{Addr, OpError, Time, rpc, time};
+use testkit::experiments::assert_busy;
 
 use super::generic::agree;
 use super::handle::ClientHandle;
@@ -132,7 +133,7 @@ fn leaders_come_and_go(lab: &Lab, idle: u64) -> Result<u64> {
 fn sessions_end_by_the_time_of_the_log_whoever_leads() {
     let crashed = assert_holds(&idle(2_000), |lab| leaders_come_and_go(lab, 2_000));
     println!("{crashed:?} leaders crashed");
-    assert!(crashed.iter().all(|&crashed| crashed >= 5), "{crashed:?} leaders crashed");
+    assert_busy(&crashed, |&crashed| crashed >= 5);
     assert_detects("rsm.sessions-end-by-local-clock", &idle(2_000), |lab| leaders_come_and_go(lab, 2_000));
 }
 
@@ -180,9 +181,6 @@ fn too_many_clients(lab: &Lab) -> Result<(u64, u64)> {
 fn of_too_many_sessions_some_end_and_nothing_is_executed_twice() {
     let mut config = servers(3).unreliable();
     config.params.max_sessions = 4;
-    for (succeeded, unknown) in assert_holds(&config, too_many_clients) {
-        println!("{succeeded} appends succeeded, {unknown} ended unknown");
-        assert!(succeeded >= 10 && unknown >= 10, "{succeeded} succeeded, {unknown} ended unknown");
-    }
+    assert_busy(&assert_holds(&config, too_many_clients), |&(succeeded, unknown)| succeeded >= 10 && unknown >= 10);
     assert_detects("kv.unknown-reported-as-failed", &config, too_many_clients);
 }

@@ -1,5 +1,7 @@
 //! Snapshots: logs stay short, snapshots are small, and a lagging server gets one.
 
+use testkit::experiments::assert_busy;
+
 use super::lab::{ELECTION, Lab, Result, assert_detects, assert_holds, ensure, ms, servers};
 
 /// Logs are cut when they have more bytes than this.
@@ -73,9 +75,10 @@ fn one_is_away(lab: &Lab) -> Result<Seen> {
 
 #[test]
 fn who_was_away_gets_a_snapshot() {
-    for seen in assert_holds(&servers(3).limit(LIMIT), one_is_away) {
-        println!("{seen:?}");
-        assert!(seen.behind > 0, "nobody needed a snapshot: {seen:?}");
+    let runs = assert_holds(&servers(3).limit(LIMIT), one_is_away);
+    // Somebody has needed a snapshot.
+    assert_busy(&runs, |seen| seen.behind > 0);
+    for seen in runs {
         assert!(seen.log_at_end <= 2 * LIMIT, "{seen:?}");
     }
     for bug in ["rsm.installed-state-ignored", "rsm.stale-snapshot-state"] {

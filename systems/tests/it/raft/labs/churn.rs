@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use seedbed::net::LinkConfig;
 use seedbed::{Latency, Time, rand, time};
+use testkit::experiments::assert_busy;
 
 use super::lab::{Lab, LabConfig, assert_detects, assert_holds, servers};
 use super::tester::{ELECTION, Result, Servers, ensure, ms};
@@ -51,7 +52,7 @@ fn leaders_crash(lab: &Lab) -> Result<u64> {
 fn figure_8_leaders_that_crash() {
     let crashed = assert_holds(&slow(), leaders_crash);
     println!("{crashed:?} leaders crashed");
-    assert!(crashed.iter().all(|&crashed| crashed >= 50), "{crashed:?} leaders crashed");
+    assert_busy(&crashed, |&crashed| crashed >= 50);
     assert_detects("raft.late-append-truncates", &slow(), leaders_crash);
 }
 
@@ -86,7 +87,7 @@ fn leaders_are_cut_off(lab: &Lab) -> Result<u64> {
 fn figure_8_over_an_unreliable_network() {
     let cut = assert_holds(&servers(5), leaders_are_cut_off);
     println!("{cut:?} leaders were cut off");
-    assert!(cut.iter().all(|&cut| cut >= 5), "{cut:?} leaders were cut off");
+    assert_busy(&cut, |&cut| cut >= 5);
     assert_detects("raft.vote-ignores-last-term", &servers(5), leaders_are_cut_off);
 }
 
@@ -165,7 +166,7 @@ fn unreliable_churn(lab: &Lab) -> Result<usize> {
 fn shows_churn(experiment: fn(&Lab) -> Result<usize>) {
     let seen = assert_holds(&servers(5), experiment);
     println!("{seen:?} commands were committed");
-    assert!(seen.iter().all(|&seen| seen >= 20), "{seen:?} commands were committed");
+    assert_busy(&seen, |&seen| seen >= 20);
 }
 
 #[test]

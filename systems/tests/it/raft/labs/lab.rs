@@ -17,8 +17,10 @@ use super::server;
 use super::server::{Setup, Status};
 use super::tester::{Result, Servers, ensure, ms};
 
-/// How many seeds each behaviour is shown with, by each kind of server.
-pub(crate) const SEEDS: std::ops::Range<u64> = 0..4;
+/// The seeds that each behaviour is shown with, by each kind of server.
+pub(crate) fn sample() -> std::ops::Range<u64> {
+    seeds::sample(1, 8)
+}
 
 /// How many seeds a planted bug is searched with.
 const SEARCHED: u64 = 30;
@@ -338,12 +340,12 @@ pub(crate) fn run_kind<R: Send>(
     config: &LabConfig,
     experiment: impl Fn(&Lab) -> Result<R> + Sync,
 ) -> Result<R> {
-    value_of(run(kind, SEEDS.start, bug, config, &experiment))?
+    value_of(run(kind, 0, bug, config, &experiment))?
 }
 
 /// Asserts that an experiment ends as it should, by both kinds of servers, with every seed. What it came to.
 pub(crate) fn assert_holds<R: Send>(config: &LabConfig, experiment: impl Fn(&Lab) -> Result<R> + Sync) -> Vec<R> {
-    let cases = KINDS.into_iter().flat_map(|kind| SEEDS.map(move |seed| (kind, seed)));
+    let cases = KINDS.into_iter().flat_map(|kind| sample().map(move |seed| (kind, seed)));
     experiments::assert_holds(cases, |(kind, seed)| {
         let run = run(kind, seed, None, config, &experiment);
         let lasted = Duration::from_nanos(run.virtual_ns);
@@ -355,6 +357,7 @@ pub(crate) fn assert_holds<R: Send>(config: &LabConfig, experiment: impl Fn(&Lab
 /// Asserts that an experiment detects a planted bug: with some kind of server and one of a few dozen seeds it does not
 /// end as it should.
 pub(crate) fn assert_detects<R: Send>(bug: &str, config: &LabConfig, experiment: impl Fn(&Lab) -> Result<R> + Sync) {
-    let cases = (SEEDS.start..SEEDS.start + SEARCHED).flat_map(|seed| KINDS.map(|kind| (kind, seed)));
-    experiments::assert_detects(bug, cases, |(kind, seed)| value_of(run(kind, seed, Some(bug), config, &experiment))?);
+    experiments::assert_detects(bug, 2 * SEARCHED, |case| {
+        value_of(run(KINDS[case as usize % 2], case / 2, Some(bug), config, &experiment))?
+    });
 }

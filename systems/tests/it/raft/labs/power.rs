@@ -7,6 +7,7 @@ use raft::Term;
 use seedbed::collections::Map;
 use seedbed::fs::DiskConfig;
 use seedbed::{Latency, Time};
+use testkit::experiments::assert_busy;
 
 use super::lab::{Lab, LabConfig, assert_detects, assert_holds, servers};
 use super::tester::{Result, ensure, ms};
@@ -37,7 +38,7 @@ fn what_was_applied_survives_the_loss_of_power() {
     let commands = assert_holds(&slow_disks(), power_fails);
     println!("{commands:?} commands");
     // Twice as many as were waited for: power failed in the middle of the others.
-    assert!(commands.iter().all(|&commands| commands > 62), "{commands:?} commands");
+    assert_busy(&commands, |&commands| commands > 62);
     for bug in ["raft.append-before-sync", "raft.leader-counts-unsynced", "raft.log-cut-before-snapshot"] {
         assert_detects(bug, &slow_disks(), power_fails);
     }
@@ -102,7 +103,7 @@ fn voters_die(lab: &Lab) -> Result<usize> {
 fn a_vote_is_not_given_again_after_the_loss_of_power() {
     let terms = assert_holds(&slow_disks(), voters_die);
     println!("{terms:?} terms with leaders");
-    assert!(terms.iter().all(|&terms| terms >= 16), "{terms:?} terms with leaders");
+    assert_busy(&terms, |&terms| terms >= 16);
     for bug in ["raft.vote-not-persisted", "raft.vote-before-sync"] {
         assert_detects(bug, &slow_disks(), voters_die);
     }

@@ -1,6 +1,7 @@
 //! Snapshots: logs stay short, and a follower that needs compacted entries gets a snapshot.
 
 use raft::Index;
+use testkit::experiments::assert_busy;
 
 use super::lab::{Lab, LabConfig, assert_detects, assert_holds, servers};
 use super::server::SNAPSHOT_EVERY;
@@ -79,14 +80,11 @@ fn thirty_rounds(lab: &Lab, absence: Absence, is_unreliable: bool) -> Result<See
 }
 
 fn shows_thirty_rounds(absence: Absence, is_unreliable: bool) {
-    for seen in assert_holds(&three(), |lab| thirty_rounds(lab, absence, is_unreliable)) {
-        println!("{seen:?}");
-        // All of them together are twice the limit and more: 20 bytes of a command, 24 of an entry.
-        assert!(seen.last * 44 > 2 * LOG_BYTES as u64, "{seen:?}");
-        if absence != Absence::None {
-            assert!(seen.behind > 0, "nobody needed a snapshot: {seen:?}");
-        }
-    }
+    let runs = assert_holds(&three(), |lab| thirty_rounds(lab, absence, is_unreliable));
+    // All of them together are twice the limit and more: 20 bytes of a command, 24 of an entry.
+    assert_busy(&runs, |seen| seen.last * 44 > 2 * LOG_BYTES as u64);
+    // Somebody has needed a snapshot.
+    assert_busy(&runs, |seen| absence == Absence::None || seen.behind > 0);
     assert_detects("raft.snapshot-forgets-term", &three(), |lab| thirty_rounds(lab, absence, is_unreliable));
 }
 

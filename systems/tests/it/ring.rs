@@ -27,7 +27,7 @@ fn settings_that_cannot_take_effect_are_errors() {
         ("", workload("mixed", "{ deletes = 1.5 }"), "expected 0 to 1, found 1.5"),
     ] {
         let scenario = with(&format!("[system]\nname = 'ring'\n{rest}"), system);
-        let error = seedbed::run(&*crate::system(), &scenario, 0, RunOptions::default()).unwrap_err().to_string();
+        let error = seedbed::run(&*ring::system(), &scenario, 0, RunOptions::default()).unwrap_err().to_string();
         assert!(error.contains(says), "{error}");
     }
 }
@@ -36,7 +36,7 @@ fn settings_that_cannot_take_effect_are_errors() {
 fn a_run_without_the_last_read_is_no_pass() {
     let text = "[system]\nname = 'ring'\n[run]\nmain = '200ms'\n\
                 [[workload]]\nname = 'settle'\nphase = 'final'\nenabled = false";
-    let report = seedbed::run(&*crate::system(), &with(text, ""), 0, RunOptions::default()).unwrap();
+    let report = seedbed::run(&*ring::system(), &with(text, ""), 0, RunOptions::default()).unwrap();
     assert_eq!(report.failure.unwrap().signature, "unknown:nothing-lost");
 }
 
@@ -44,9 +44,9 @@ fn a_run_without_the_last_read_is_no_pass() {
 #[test]
 fn each_check_finds_a_bug_by_itself() {
     let [deletes, strict, members] = [
-        include_str!("../../../../scenarios/ring/deletes.toml"),
-        include_str!("../../../../scenarios/ring/strict.toml"),
-        include_str!("../../../../scenarios/ring/strict-members.toml"),
+        include_str!("../../../scenarios/ring/deletes.toml"),
+        include_str!("../../../scenarios/ring/strict.toml"),
+        include_str!("../../../scenarios/ring/strict-members.toml"),
     ];
     let by_time = "conflicts = 'last-writer-wins'";
     for (check, bug, text, system) in [
@@ -59,11 +59,10 @@ fn each_check_finds_a_bug_by_itself() {
         ("fresh-reads", "ring.only-the-changing-node-transfers", members, ""),
     ] {
         let scenario = with(text, system);
-        let is_found = (0..300).any(|seed| {
+        seeds::find(&format!("{check} finds {bug}"), 300, |seed| {
             let options = RunOptions::default().planted([bug]).checks([check]);
-            let report = seedbed::run(&*crate::system(), &scenario, seed, options).unwrap();
-            report.violations().any(|failure| failure.signature.starts_with(check))
+            let report = seedbed::run(&*ring::system(), &scenario, seed, options).unwrap();
+            report.violations().any(|failure| failure.signature.starts_with(check)).then_some(())
         });
-        assert!(is_found, "{check} does not find {bug} with `{system}`");
     }
 }
