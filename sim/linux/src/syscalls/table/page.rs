@@ -1,4 +1,4 @@
-//! The generated page `system-calls.md`. After changing the table, run `DST_RECORD=1 cargo test` to regenerate it.
+//! The generated page `system-calls.md`. After changing the table, run `.ci/run record` to regenerate it.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -61,7 +61,7 @@ fn the_page_is_current() {
     if std::env::var_os("DST_RECORD").is_some() {
         std::fs::write(path, page()).unwrap();
     }
-    assert!(std::fs::read_to_string(path).unwrap() == page(), "run `DST_RECORD=1 cargo test the_page_is_current`");
+    assert!(std::fs::read_to_string(path).unwrap() == page(), "run `.ci/run record`");
 }
 
 #[test]

@@ -38,7 +38,7 @@ fn assert_current(page: &str, generated: &str) {
     if env::var_os("DST_RECORD").is_some() {
         fs::write(path, current).unwrap();
     } else {
-        assert!(committed == current, "{page} is out of date: run `DST_RECORD=1 cargo test reference::`");
+        assert!(committed == current, "{page} is out of date: run `.ci/run record`");
     }
 }
 
