@@ -54,11 +54,14 @@ pub fn examine(draft: &Draft, system: Option<&dyn DynSystem>) -> Examined {
         {
             warnings.lint(plan, description, instance.as_ref());
         }
-        widest
+        (widest, plan.is_none_or(|plan| !plan.draws.is_empty()))
     };
-    let widest = lint(Choices::Pass(0)).min(MAX_PASSES);
-    for choices in (1..widest).map(Choices::Pass).chain((0..SEEDS).map(Choices::Seed)) {
-        lint(choices);
+    let (widest, has_draws) = lint(Choices::Pass(0));
+    // Without draws, all samples are the same.
+    if has_draws || widest > 1 {
+        for choices in (1..widest.min(MAX_PASSES)).map(Choices::Pass).chain((0..SEEDS).map(Choices::Seed)) {
+            lint(choices);
+        }
     }
     if !findings.all.is_empty() {
         return Examined { scenario: None, findings: draft.error(findings.all) };

@@ -1,7 +1,11 @@
 //! Reads the tables of a scenario that only the system knows: its parameters, and the arguments of its workloads and
 //! actions.
 
+use std::any::TypeId;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::rc::Rc;
 
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
@@ -18,23 +22,24 @@ use crate::document::{self, ReadError, Step, Value};
 /// # Errors
 ///
 /// If a value has the wrong type, or is out of bounds.
-pub(super) fn read<T: DeserializeOwned + JsonSchema>(table: toml::Table) -> Result<T, ReadError> {
+pub(super) fn read<T: DeserializeOwned + JsonSchema + 'static>(table: toml::Table) -> Result<T, ReadError> {
+    // Most actions have no arguments, and then need no schema.
+    let has_values = !table.is_empty();
     let table = document::with_span(table.into(), &(0..0));
     let typed = document::from_value(&table);
     // A type's own objection to a combination of values may only follow from one that is out of bounds.
-    if typed.as_ref().err().is_none_or(ReadError::is_objection) {
-        check_schema(table.get_ref(), SchemaGenerator::subschema_for::<T>)?;
+    if has_values && typed.as_ref().err().is_none_or(ReadError::is_objection) {
+        check_bounds(table.get_ref(), schema_of(TypeId::of::<T>(), SchemaGenerator::subschema_for::<T>).as_value())?;
     }
     typed
 }
 
-fn check_schema(table: &Value, schema: fn(&mut SchemaGenerator) -> Schema) -> Result<(), ReadError> {
-    // Most actions have no arguments, and a schema is expensive.
-    if table.as_table().is_some_and(|table| table.is_empty()) {
-        return Ok(());
-    }
-    let mut generator = SchemaSettings::draft07().with(|it| it.inline_subschemas = true).into_generator();
-    check_bounds(table, schema(&mut generator).as_value())
+/// The schema of a type. Generating it takes far longer than reading a table, so it is kept. Each thread keeps its own,
+/// because generating it constructs the defaults of the type, and no run may depend on what an earlier run has done.
+fn schema_of(id: TypeId, generate: fn(&mut SchemaGenerator) -> Schema) -> Rc<Schema> {
+    thread_local!(static SCHEMAS: RefCell<BTreeMap<TypeId, Rc<Schema>>> = RefCell::default());
+    let generator = || SchemaSettings::draft07().with(|it| it.inline_subschemas = true).into_generator();
+    SCHEMAS.with_borrow_mut(|schemas| schemas.entry(id).or_insert_with(|| Rc::new(generate(&mut generator()))).clone())
 }
 
 /// Reads a table whose bounds were checked before.
@@ -47,7 +52,7 @@ pub(super) fn deserialize<T: DeserializeOwned>(table: toml::Table) -> Result<T, 
 /// # Errors
 ///
 /// As [`read`].
-pub(super) fn complete<T: DeserializeOwned + Serialize + JsonSchema>(
+pub(super) fn complete<T: DeserializeOwned + Serialize + JsonSchema + 'static>(
     table: toml::Table,
 ) -> Result<toml::Table, ReadError> {
     let typed: T = read(table.clone())?;
