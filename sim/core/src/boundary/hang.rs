@@ -61,8 +61,8 @@ fn waits_for_futex() -> bool {
     false
 }
 
-/// The number of signals to skip while the code is in the C library, where it may hold the allocator's lock. Code that
-/// stays there longer is blocked on something else.
+/// The number of signals to skip while the code is in the C library, where it may hold the allocator's lock, or in the
+/// loader. Code that stays there longer is blocked on something else.
 const MAX_SKIPPED: u32 = 20;
 
 /// The number of skipped signals.
@@ -96,9 +96,11 @@ pub fn report_hangs_on(signal: i32) -> std::io::Result<()> {
 /// time.
 extern "C" fn on_signal(signal: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
     if refuse::is_inside() {
-        if object_of(interrupted(context)) == object_of(libc::malloc as *const () as usize)
-            && SKIPPED.fetch_add(1, Ordering::Relaxed) < MAX_SKIPPED
-        {
+        let is_in_c_library = object_of(interrupted(context)) == object_of(libc::malloc as *const () as usize);
+        // A signal that interrupts a program goes to the loader. This one has interrupted the loader itself, as it
+        // looks at the program after a tick of its timer, and could name neither the program nor its loop.
+        let is_in_loader = progress::work() == progress::Work::Program;
+        if (is_in_c_library || is_in_loader) && SKIPPED.fetch_add(1, Ordering::Relaxed) < MAX_SKIPPED {
             return;
         }
         fatal::exit_hanging();

@@ -152,7 +152,7 @@ impl World {
     #[cold]
     pub fn sample_work(&self) {
         self.sample(match progress::work() {
-            Work::UnderTest => Consumer::Node(self.name_of(self.kernel.current.node)),
+            Work::UnderTest | Work::Program => Consumer::Node(self.name_of(self.kernel.current.node)),
             Work::Trap(call) => Consumer::Simulator { call: call.map(str::to_owned) },
             Work::Simulator => Consumer::Simulator { call: None },
         });

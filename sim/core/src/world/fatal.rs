@@ -92,7 +92,7 @@ pub(crate) fn exit_hanging() -> ! {
         Work::Trap(None) => "a fault or a signal of a program".to_owned(),
         // Only the simulator borrows the world. The driver also calls selectors and checks, with the world released.
         Work::Simulator if node.is_none() => "an event of the network, a disk or a fault".to_owned(),
-        Work::Simulator | Work::UnderTest => {
+        Work::Simulator | Work::UnderTest | Work::Program => {
             let text = format!("{} does not return to the simulator: it is {}", running(), caller());
             exit(failure(ProcessEnd::Hang { spin_loop: None, is_in_start: false }, text))
         }

@@ -16,8 +16,10 @@ static IN_CHECK: AtomicU32 = AtomicU32::new(0);
 pub enum Work {
     /// The simulator's or the driver's, between two tasks.
     Simulator,
-    /// The code under test: a native task, a destructor, or the instructions of a program.
+    /// Native code under test: a task or a destructor.
     UnderTest,
+    /// The instructions of a program, or the loader's between two of them.
+    Program,
     /// The simulator's on behalf of a program, for the system call with this name or for another trap.
     Trap(Option<&'static str>),
 }

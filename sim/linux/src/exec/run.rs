@@ -73,7 +73,7 @@ async fn run(thread: &Thread) {
         if progress::step() {
             world::with(|world| world.sample_work());
         }
-        progress::switch_to(Work::UnderTest);
+        progress::switch_to(Work::Program);
         let trap = resume(thread, &memory, &mut slices);
         if progress::step() {
             sample_program(thread);
