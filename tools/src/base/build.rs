@@ -15,6 +15,12 @@ const UNKNOWN: &str = "unknown";
 /// The executable is hashed in blocks of this many bytes.
 const BLOCK: usize = 1 << 16;
 
+/// The type and the owner of the ELF note in which the linker puts a hash of its whole output; see elf(5).
+const BUILD_ID: &[u8] = b"\x03\0\0\0GNU\0";
+
+/// Linkers put that note right after the program headers, within this many bytes.
+const HEADERS: usize = 4096;
+
 static COMMIT: OnceLock<&str> = OnceLock::new();
 
 /// Sets the git commit that the program was built from. Append `-dirty` if there were uncommitted changes.
@@ -39,7 +45,7 @@ impl Build {
     /// The program that is running.
     pub(crate) fn this() -> Build {
         static EXECUTABLE: LazyLock<String> =
-            LazyLock::new(|| executable_hash().unwrap_or_else(|_| UNKNOWN.to_owned()));
+            LazyLock::new(|| running().and_then(File::open).and_then(hash).unwrap_or_else(|_| UNKNOWN.to_owned()));
         Build { commit: COMMIT.get().copied().unwrap_or(UNKNOWN).to_owned(), executable: EXECUTABLE.clone() }
     }
 
@@ -132,11 +138,17 @@ pub(crate) fn running() -> io::Result<PathBuf> {
     if link.exists() { Ok(link) } else { std::env::current_exe() }
 }
 
-/// Hashes the running executable.
-fn executable_hash() -> io::Result<String> {
-    let mut file = File::open(running()?)?;
-    let mut hasher = XxHash3_128::new();
+/// Hashes an executable. Headers with a build ID stand for the whole file, which takes longer to read than a short
+/// sweep takes to run.
+fn hash(mut file: impl Read) -> io::Result<String> {
     let mut block = Vec::with_capacity(BLOCK);
+    file.by_ref().take(HEADERS as u64).read_to_end(&mut block)?;
+    if block.windows(BUILD_ID.len()).any(|bytes| bytes == BUILD_ID) {
+        return Ok(format!("{:032x}", XxHash3_128::oneshot(&block)));
+    }
+
+    let mut file = io::Cursor::new(std::mem::take(&mut block)).chain(file);
+    let mut hasher = XxHash3_128::new();
     // Each block is hashed with `oneshot`, and the streaming hasher sees only those hashes. In a debug build `oneshot`
     // is optimised, whereas the streaming hasher is compiled into this crate and is slow.
     while file.by_ref().take(BLOCK as u64).read_to_end(&mut block)? > 0 {
@@ -169,6 +181,14 @@ mod tests {
             assert!(build(commit, UNKNOWN).difference(&build(commit, UNKNOWN)).is_some());
         }
         assert!(build("c1", "e1").difference(&build("c1-dirty", "e1")).is_some());
+    }
+
+    #[test]
+    fn an_executable_is_known_by_its_build_id_or_else_by_all_its_bytes() {
+        let of = |headers: &[u8], last: u8| hash(&[headers, &[0; 2 * BLOCK], &[last]].concat()[..]).unwrap();
+        let [first, second] = [1, 2].map(|id| [BUILD_ID, &[id]].concat());
+        assert!(of(&first, 0) == of(&first, 1) && of(&first, 0) != of(&second, 0));
+        assert!(of(b"a", 0) != of(b"a", 1) && of(b"a", 0) != of(b"b", 0));
     }
 
     #[test]
