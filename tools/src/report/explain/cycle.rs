@@ -128,6 +128,15 @@ mod tests {
             status: Status::Committed { at: 95 },
         };
         let report = check(&[transaction(1, 0, 1, 2), transaction(2, 10, 2, 1), last], 1_000);
-        insta::assert_snapshot!(html(&report.anomalies[0].cycle, &virtual_time));
+        let page = html(&report.anomalies[0].cycle, &virtual_time);
+        let count = |text| page.matches(text).count();
+        assert_eq!(["<rect ", r#"class="arrow""#, r#"class="head""#].map(count), [2, 2, 2], "{page}");
+        for text in [
+            "<b>write skew",
+            "<td>T1 read key 1 without 2, which T2 appended</td>",
+            "<td>T2 read key 2 without 1, which T1 appended</td>",
+        ] {
+            assert_eq!(count(text), 1, "{text}:\n{page}");
+        }
     }
 }

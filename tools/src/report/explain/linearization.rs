@@ -222,8 +222,12 @@ mod tests {
     }
 
     #[test]
-    fn the_picture_as_a_whole() {
-        insta::assert_snapshot!("linearization", html(&explanation("b"), &virtual_time));
+    fn each_operation_has_a_bar_and_a_row() {
+        let page = html(&explanation("b"), &virtual_time);
+        let after = |tag| Vec::from_iter(page.split(tag).skip(1).filter_map(|rest| rest.split('"').next()));
+        assert_eq!(after(r#"<rect class=""#), ["placed", "open", "placed", "stuck"]);
+        assert_eq!(after(r#"<tr class=""#), ["placed", "placed", "placed", "stuck"]);
+        assert!(page.contains("<td>not possible in this state; k would have to be &quot;a&quot;</td>"), "{page}");
     }
 
     #[test]

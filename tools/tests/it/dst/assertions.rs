@@ -3,8 +3,9 @@
 use seedbed_tools::Exit;
 use serde_json::{Value, json};
 
+use super::assert_has;
 use super::dst;
-use super::programs::{CACHE, REDIS, assert_has, failure, on};
+use super::programs::{CACHE, REDIS, failure, on};
 
 const RECORDED: &str = include_str!("../../../../sim/tests/it/programs/antithesis-0.4.0.jsonl");
 

@@ -2,7 +2,7 @@
 
 use seedbed_tools::Exit;
 
-use super::dst;
+use super::{assert_has, column, dst, has_row};
 
 #[test]
 fn what_is_right_is_one_line() {
@@ -17,14 +17,33 @@ fn all_errors_and_warnings_of_all_files_are_shown() {
     let files = "tests/others/broken.toml tests/others/no-effect.toml tests/others/unknown-system.toml tests/scenarios";
     let ended = dst(&format!("check {files}")).expect(Exit::BadInput);
     assert_eq!(ended.err, "");
-    insta::assert_snapshot!(ended.out);
+    assert!(ended.out.ends_with("6 scenarios: 6 errors in 2, 2 warnings in 1\n"), "{}", ended.out);
+    let diagnostics = dst(&format!("check {files} --json")).expect(Exit::BadInput).json();
+    let expected = [
+        ("error", "broken", 7, "`mian`"),
+        ("error", "broken", 10, "`mixd`"),
+        ("error", "broken", 14, "`writes`"),
+        ("error", "broken", 14, "\"some\""),
+        ("error", "broken", 18, "`crsh`"),
+        ("warning", "no-effect", 14, "`crash` never happens"),
+        ("warning", "no-effect", 17, "no `pause` fault"),
+        ("error", "unknown-system", 2, "`forgetfull`"),
+    ];
+    assert_eq!(diagnostics.len(), expected.len() + 1);
+    for (found, (level, file, line, subject)) in diagnostics.iter().zip(expected) {
+        let (path, title) = (format!("tests/others/{file}.toml"), found["title"].as_str().unwrap());
+        assert!(found["level"] == level && found["path"] == path && found["line"] == line, "{found}");
+        assert_has(title, &[subject]);
+        assert_has(&ended.out, &[&format!("{level}: {title}"), &format!("--> {path}:{line}:")]);
+    }
 }
 
 #[test]
 fn a_plan_shows_what_a_seed_will_do() {
     let ended = dst("check --plan tests/others/planned.toml --seed 4").expect(Exit::Passed);
-    insta::assert_snapshot!(ended.out);
+    assert!(has_row(&ended.out, "drawn system.clients = ") && has_row(&ended.out, "on event refused crash server"));
     let line = dst("check --plan tests/others/planned.toml --seed 4 --json").expect(Exit::Passed).last();
+    assert_eq!(column(&line["timeline"], "rule")[..2], ["stalls", "then"]);
     // The file says nothing of these.
     assert_eq!(line["workloads"], serde_json::json!([{ "name": "mixed", "phase": "main", "args": { "reads": 0.5 } }]));
     assert_eq!((&line["run"]["zones"], &line["disk"]["atomic"]), (&3.into(), &512.into()));

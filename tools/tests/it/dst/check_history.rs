@@ -10,7 +10,7 @@ use seedbed_tools::Exit;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{dst, dst_of};
+use super::{assert_has, dst, dst_of};
 
 /// Runs the command on a file with this text.
 fn judged(text: &str, flags: &str, exit: Exit) -> String {
@@ -33,7 +33,12 @@ const WRITE_SKEW: &str = "\
 #[test]
 fn transactions_are_judged_by_the_level_that_is_asked_for() {
     let skewed = judged(WRITE_SKEW, "--model list-append", Exit::BugFound);
-    insta::assert_snapshot!(skewed);
+    let found: Value = serde_json::from_str(&judged(WRITE_SKEW, "--model list-append --json", Exit::BugFound)).unwrap();
+    assert_eq!(json!([found["verdict"], found["ok"], found["skipped"]]), json!(["fail", 2, 1]));
+    let anomaly = &found["anomalies"][0];
+    assert_eq!(json!([anomaly["name"], anomaly["line"], anomaly["at_ns"]]), json!(["G2-item", 5, 21]));
+    assert_eq!(found["holds"].as_array().unwrap().last().unwrap(), "strong snapshot isolation");
+    assert_has(&skewed, &[anomaly["explanation"].as_str().unwrap(), "T1 read key 1 without 8, which T2 appended"]);
     judged(WRITE_SKEW, "--model list-append --level strong-snapshot-isolation", Exit::Passed);
     let wrong = judged(WRITE_SKEW, "--model list-append --level serialisable", Exit::BadInput);
     assert!(wrong.contains("unknown isolation level `serialisable`"), "{wrong}");

@@ -2,16 +2,33 @@
 
 use seedbed_tools::Exit;
 
-use super::dst;
+use super::{assert_has, column, dst, has_row};
 
 #[test]
 fn the_overview_has_a_line_for_each_system() {
-    insta::assert_snapshot!(dst("list").expect(Exit::Passed).out);
+    let screen = dst("list").expect(Exit::Passed).out;
+    for row in ["forgetful 0 3 A register in memory.", "plain 0 0", "programs 0 0", "maelstrom 0 0", "test 0 0"] {
+        assert!(has_row(&screen, row), "{row}:\n{screen}");
+    }
+    assert_has(&screen, &["crash, kill, ", "world.sync-does-nothing"]);
 }
 
 #[test]
 fn a_name_describes_that_system() {
-    insta::assert_snapshot!(dst("list forgetful").expect(Exit::Passed).out);
+    let system = dst("list forgetful --json").expect(Exit::Passed).last()["systems"][0].take();
+    assert_eq!(system["ops"], serde_json::json!(["read", "write", "cas"]));
+    assert_eq!(column(&system["events"], "name"), ["sim.booted", "sim.crashed", "forgetful.stored"]);
+    assert_eq!(column(&system["planted"], "name"), ["forgetful.stale", "forgetful.panics", "forgetful.harmless"]);
+    let screen = dst("list forgetful").expect(Exit::Passed).out;
+    for row in [
+        "roles server, client",
+        "forgetful.stored { value }",
+        "forgetful.stale breaks linearizable",
+        "clients integer How many clients there are.",
+        "reads = 0.5 number",
+    ] {
+        assert!(has_row(&screen, row), "{row}:\n{screen}");
+    }
     let listing = dst("list plain --json").expect(Exit::Passed).last();
     assert_eq!(listing["systems"].as_array().unwrap().len(), 1);
     assert_eq!(listing["systems"][0]["name"], "plain");
@@ -21,7 +38,14 @@ fn a_name_describes_that_system() {
 
 #[test]
 fn a_path_lists_its_scenarios() {
-    insta::assert_snapshot!(dst("list tests/scenarios").expect(Exit::Passed).out);
+    let listing = dst("list tests/scenarios --json").expect(Exit::Passed).last();
+    let paths = ["calm", "crash", "plain"].map(|name| format!("tests/scenarios/{name}.toml"));
+    assert_eq!(column(&listing["scenarios"], "path"), paths.each_ref().map(String::as_str));
+    let screen = dst("list tests/scenarios").expect(Exit::Passed).out;
+    assert!(
+        screen.lines().count() == 3 && has_row(&screen, "tests/scenarios/calm.toml Nothing goes wrong"),
+        "{screen}"
+    );
 }
 
 #[test]

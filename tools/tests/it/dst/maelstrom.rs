@@ -5,10 +5,10 @@ use std::path::Path;
 
 use seedbed::program::Executable;
 use seedbed_tools::Exit;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::{Ended, dst};
+use super::{Ended, assert_has, column, dst};
 
 /// A directory for the scenario of a command.
 struct Test(TempDir);
@@ -63,11 +63,6 @@ fn failure(flags: &str) -> String {
     test.maelstrom(flags).expect(Exit::BugFound);
     let run = test.dst("replay FILE 0 --json").last();
     format!("{}: {}", run["signature"].as_str().unwrap(), run["explanation"].as_str().unwrap())
-}
-
-#[track_caller]
-fn assert_has(text: &str, parts: &[&str]) {
-    parts.iter().for_each(|part| assert!(text.contains(part), "expected `{part}` in:\n{text}"));
 }
 
 #[test]
@@ -239,9 +234,20 @@ fn the_flags_make_a_scenario_without_warnings() {
     let keys = "--key-count 2 --max-txn-length 1 --max-writes-per-key 3 --consistency-models serializable";
     test.maelstrom(&format!("-w txn-list-append --node-count 4 --concurrency 2n {faults} {keys} -- central"));
     test.dst("check --deny-warnings FILE").expect(Exit::Passed);
-    let depends_on_host = |line: &str| line.starts_with("command") || line.contains("Checksum: ");
-    let lines: Vec<String> = test.scenario().lines().filter(|line| !depends_on_host(line)).map(Into::into).collect();
-    insta::assert_snapshot!(lines.join("\n").trim_end());
+    let scenario: Value = toml::from_str(&test.scenario()).unwrap();
+    for (key, value) in [
+        ("/system/nodes", json!(4)),
+        ("/system/clients", json!(8)),
+        ("/system/key_count", json!(2)),
+        ("/system/consistency_model", json!("serializable")),
+        ("/network/latency", json!({ "uniform": ["0ms", "4ms"] })),
+        ("/workload/0/args/rate", json!(60.0)),
+        ("/fault/0/every", json!({ "draw": ["20ms", "380ms"] })),
+        ("/expect/sweep/rule.partition", json!(1)),
+    ] {
+        assert_eq!(scenario.pointer(key), Some(&value), "{key}");
+    }
+    assert_eq!(column(&scenario["fault"], "name"), ["partition", "kill", "pause", "crash"]);
     let trace = test.dst("replay FILE 0 --kind op").out;
     assert_has(&trace, &["invoke [[\"append\", 0, 3]]", "invoke [[\"append\", 2, 1]]"]);
     assert!(!trace.contains("], [") && !trace.contains(", 4]]"), "{trace}");
@@ -251,23 +257,21 @@ fn the_flags_make_a_scenario_without_warnings() {
 fn each_invalid_input_is_one_error() {
     let test = Test::new();
     fs::write(test.0.path().join("s.toml.sh"), "#!/no/sh\n").unwrap();
-    let invalid = [
-        "--bin FILE.sh",
-        "-w kafk",
-        "--topology line",
-        "--latency-dist uniform",
-        "--node-count 1 --nemesis partition",
-        "--concurrency n",
-        "--nodes a,b",
-        "--mount /no/such/directory",
-        "-w txn-list-append --consistency-models repeatable-read,snapshot-isolation",
-    ];
-    let errors = invalid.map(|flags| test.maelstrom(flags).expect(Exit::BadInput).err);
-    let titles = errors
-        .iter()
-        .flat_map(|error| error.lines())
-        .filter(|line| line.starts_with("error") || line.contains("help:"));
-    insta::assert_snapshot!(titles.collect::<Vec<_>>().join("\n"));
+    for (flags, expected) in [
+        ("--bin FILE.sh", "its interpreter /no/sh cannot be read"),
+        ("-w kafk", "invalid value 'kafk'"),
+        ("--topology line", "it applies only to the workload `broadcast`"),
+        ("--latency-dist uniform", "required arguments were not provided"),
+        ("--node-count 1 --nemesis partition", "one node cannot be partitioned"),
+        ("--concurrency n", "expected a number such as 10, or 2n"),
+        ("--nodes a,b", "nodes cannot be named"),
+        ("--mount /no/such/directory", "cannot mount `/no/such/directory`"),
+        ("-w txn-list-append --consistency-models repeatable-read,snapshot-isolation", "test them one at a time"),
+    ] {
+        let error = test.maelstrom(flags).expect(Exit::BadInput).err;
+        assert_eq!(error.lines().filter(|line| line.starts_with("error")).count(), 1, "{error}");
+        assert_has(&error, &[expected]);
+    }
     fs::write(test.0.path().join("s.toml"), "# Mine.\n").unwrap();
     test.maelstrom("-- lin-kv").expect(Exit::BadInput);
     assert_eq!(test.scenario(), "# Mine.\n");

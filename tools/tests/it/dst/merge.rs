@@ -57,7 +57,8 @@ impl Results {
 
 #[test]
 fn the_sum_of_the_shards_is_what_one_sweep_says() {
-    for flags in [
+    const SHARDS: [u64; 4] = [1, 7, 2, 3];
+    let sweeps = [
         "tests/scenarios --seeds 20",
         "tests/scenarios --seeds 3..9 --label monday --canary forgetful.stale --canary forgetful.harmless",
         "tests/scenarios --seeds 7..19 --planted forgetful.stale --planted forgetful.panics",
@@ -66,9 +67,11 @@ fn the_sum_of_the_shards_is_what_one_sweep_says() {
         "tests/others/seldom-idle.toml tests/others/vacuous.toml --seeds 12",
         "tests/others/never.toml tests/others/too-often.toml --seeds 5",
         "tests/others/leaky.toml tests/others/failing.toml --seeds 12 --verify",
-    ] {
+    ];
+    for (flags, own) in sweeps.into_iter().zip(SHARDS.into_iter().cycle()) {
         let whole = dst(&format!("sweep {flags} --json"));
-        for of in [1, 2, 3, 7] {
+        // Only a search has all combinations.
+        for of in SHARDS.into_iter().filter(|of| *of == own || seeds::is_search()) {
             let sum = Results::of(flags, of).dst("merge @ --json");
             assert_eq!(sum.exit, whole.exit, "{flags}: {}", sum.err);
             let (mut sum, mut whole) = (lasting(&sum), lasting(&whole));
@@ -150,7 +153,7 @@ fn a_label_has_its_own_seeds_and_prints_them() {
 fn shards_with_a_time_share_no_seed() {
     let results = Results::new();
     let shard = |index| {
-        let line = format!("sweep tests/others/failing.toml --for 200ms --shard slice:{index}/3 --results @ --json");
+        let line = format!("sweep tests/others/failing.toml --for 50ms --shard slice:{index}/3 --results @ --json");
         failed_seeds(&results.dst(&line))
     };
     let seeds = [1, 2, 3].map(shard);

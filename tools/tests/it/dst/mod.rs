@@ -68,6 +68,21 @@ impl Ended {
     }
 }
 
+/// The values of one field in a list of objects.
+fn column<'a>(list: &'a Value, field: &str) -> Vec<&'a Value> {
+    list.as_array().unwrap().iter().map(|row| &row[field]).collect()
+}
+
+#[track_caller]
+pub(crate) fn assert_has(text: &str, parts: &[&str]) {
+    parts.iter().for_each(|part| assert!(text.contains(part), "expected `{part}` in:\n{text}"));
+}
+
+/// Whether a line of the text begins with these words, however they are spaced.
+fn has_row(text: &str, words: &str) -> bool {
+    text.lines().any(|line| Vec::from_iter(line.split_whitespace()).join(" ").starts_with(words))
+}
+
 #[derive(Clone, Default)]
 struct Buffer(Arc<Mutex<Vec<u8>>>);
 

@@ -5,41 +5,63 @@ use std::path::Path;
 
 use seedbed_tools::Exit;
 
-use super::dst;
 use super::merge::Results;
+use super::{assert_has, dst};
 
-/// Sweeps, and returns both pages without what depends on the host.
+/// Sweeps, and returns both pages.
 fn pages(flags: &str, exit: Exit) -> (String, String) {
     let directory = tempfile::tempdir().unwrap();
     let (junit, markdown) = (directory.path().join("report.xml"), directory.path().join("summary.md"));
     dst(&format!("sweep {flags} --junit {} --markdown {}", junit.display(), markdown.display())).expect(exit);
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 2, "nothing is left beside them");
-    // The checksum in the last line depends on the times.
-    let text = |file: &Path| fs::read_to_string(file).unwrap().rsplit_once("\n<!-- Seedbed ").unwrap().0.to_owned();
-    let is_time = |word: &str| word.starts_with("time=\"");
-    let junit = text(&junit);
-    let junit: Vec<String> = junit
-        .lines()
-        .map(|line| line.split(' ').map(|word| if is_time(word) { "time=[time]" } else { word }).collect::<Vec<_>>())
-        .map(|words| words.join(" "))
-        .collect();
-    (junit.join("\n"), text(&markdown))
+    (fs::read_to_string(junit).unwrap(), fs::read_to_string(markdown).unwrap())
 }
 
 #[test]
 fn a_sweep_that_found_bugs() {
     let flags = "tests/scenarios tests/others/vacuous.toml tests/others/unmet.toml --seeds 20 --strict";
     let (junit, markdown) = pages(flags, Exit::BugFound);
-    insta::assert_snapshot!("bugs.xml", junit);
-    insta::assert_snapshot!("bugs.md", markdown);
+    let summary = dst(&format!("sweep {flags} --json")).last();
+    let (bug, unmet) = (&summary["failures"][0], &summary["unmet"][0]);
+    let texts = [&bug["replay"], &unmet["replay"], &unmet["explanation"]].map(|text| text.as_str().unwrap());
+    for page in [&junit, &markdown] {
+        assert_has(page, &texts);
+        assert_has(page, &["are not linearizable", "cargo dst replay tests/others/vacuous.toml 0"]);
+    }
+    assert_has(
+        &junit,
+        &[
+            r#"<testsuites name="dst sweep" tests="5" failures="1" errors="2" "#,
+            r#"<testcase name="tests/scenarios/calm.toml" classname="forgetful">"#,
+            r#"<failure message="linearizable" type="linearizable">"#,
+            r#"<error message="expect:partition" type="expect:partition">"#,
+            r#"type="vacuous:no-operation-completed">"#,
+        ],
+    );
+    assert_has(
+        &markdown,
+        &[
+            &format!(
+                "# A bug was found\n\n100 runs, {} passed, {} failed, 20 unknown",
+                summary["passed"], bug["count"]
+            ),
+            bug["explanation"].as_str().unwrap(),
+            "| `tests/others/vacuous.toml` | 20 | 0 | 0 | 20 |",
+            "| `forgetful` | recovery from crash |",
+            "| sometimes! | `forgetful.is-negative` |",
+            &format!("| `crash` | {} |", summary["counters"]["crash"]),
+        ],
+    );
 }
 
 #[test]
 fn a_sweep_with_planted_bugs() {
     let (junit, markdown) =
         pages("tests/scenarios --seeds 3 --planted forgetful.harmless --planted forgetful.stale", Exit::BugFound);
-    insta::assert_snapshot!("planted.xml", junit);
-    insta::assert_snapshot!("planted.md", markdown);
+    let replay = "cargo dst replay tests/scenarios/calm.toml 0 --planted forgetful.harmless --planted forgetful.stale";
+    assert_has(&markdown, &[&format!("| `forgetful.stale` | after 1 seed | `{replay}` |")]);
+    // The scenario of the other system is left out, and the bug fails both of the others.
+    assert_has(&junit, &[r#"tests="2" failures="2" errors="0""#, "in 3 runs and 3 of other scenarios", " --planted "]);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::process::Command;
 use seedbed_tools::Exit;
 use serde_json::Value;
 
-use super::{Ended, dst};
+use super::{Ended, assert_has, dst};
 
 pub(super) const HEADER: &str = "[run]\nmain = \"300ms\"\nmax_down = \"all\"\n[system]\nname = \"programs\"\n";
 
@@ -46,11 +46,6 @@ pub(super) fn start_error(scenario: &str) -> String {
     let error = on(scenario, "replay FILE 1").expect(Exit::BadInput).err;
     assert_has(&error, &["the server did not start"]);
     error
-}
-
-#[track_caller]
-pub(super) fn assert_has(text: &str, parts: &[&str]) {
-    parts.iter().for_each(|part| assert!(text.contains(part), "expected `{part}` in:\n{text}"));
 }
 
 #[test]
@@ -343,30 +338,52 @@ fn a_client_begins_when_the_server_is_ready_and_ends_with_its_phase() {
 fn each_invalid_input_is_one_error() {
     let server = |keys: &str| format!("[system.roles.server]\n{keys}\n{REDIS}");
     let cat = |keys: &str| server(&format!("command = \"cat\"\n{keys}"));
-    let invalid = [
-        server("command = \"no-such-command\""),
-        cat("mounts = [\"/usr\", \"no-such-directory:/app\"]"),
-        server("comand = \"cat\""),
-        server("command = { one_of = [\"cat\", \"date\"] }"),
-        cat("bin = \"cat\""),
-        cat("count = 0"),
-        cat("args = [\"a\", \"{pers}\"]"),
-        cat("ready.line = \"(\""),
-        cat("history.model = 'kv'"),
-        cat("[system.events]\nup.line = \"up\"\n[[fault]]\nwhen.event = \"program.pu\"\ndo.kill = \"self\""),
-        cat("").replace("server-0", "server-1"),
-        cat("").replace(REDIS, ""),
-        cat("[system.events]\nup.line = { one_of = ['a', 'b'] }"),
-        cat("[system.events]\nup.line = '(?<term>.)'\n[system.selectors]\nit = { event = 'up', highest = 'trem' }"),
-        cat("[system.events]\nup.line = 'up'\n[system.invariants]\nit = { event = 'pu', never = true }"),
-        cat("[system.events]\nup.line = 'up'\n[system.invariants]\nit = { event = 'up' }"),
-        cat("[[fault]]\nat = '1ms'\ndo.restart_as = { nodes = 'server', version = 'v2' }"),
-        printing("history.model = 'regster'", &[]),
-        printing("history.level = 'serializable'", &[]),
-    ];
-    let errors = invalid.map(|scenario| on(&scenario, "check FILE").expect(Exit::BadInput).out);
-    errors.iter().for_each(|error| assert_has(error, &["1 error in 1"]));
-    insta::assert_snapshot!(errors.concat().replace("1 scenario: 1 error in 1\n", ""));
+    for (scenario, line, text) in [
+        (server("command = \"no-such-command\""), 7, "`no-such-command` is not in PATH"),
+        (cat("mounts = [\"/usr\", \"no-such-directory:/app\"]"), 8, "cannot mount `no-such-directory`"),
+        (server("comand = \"cat\""), 7, "did you mean `command`?"),
+        (server("command = { one_of = [\"cat\", \"date\"] }"), 6, "`roles.server` is not the same in every run"),
+        (cat("bin = \"cat\""), 8, "`bin` has no effect"),
+        (cat("count = 0"), 8, "expected 1 to 100, found 0"),
+        (cat("args = [\"a\", \"{pers}\"]"), 8, "did you mean `peers`?"),
+        (cat("ready.line = \"(\""), 8, "expected a regular expression"),
+        (cat("history.model = 'kv'"), 8, "only to the role `client`"),
+        (
+            cat("[system.events]\nup.line = \"up\"\n[[fault]]\nwhen.event = \"program.pu\"\ndo.kill = \"self\""),
+            11,
+            "did you mean `program.up`?",
+        ),
+        (cat("").replace("server-0", "server-1"), 10, "did you mean `server-0`?"),
+        (cat("").replace(REDIS, ""), 6, "expected the role `client`"),
+        (cat("[system.events]\nup.line = { one_of = ['a', 'b'] }"), 8, "`events` is not the same in every run"),
+        (
+            cat("[system.events]\nup.line = '(?<term>.)'\n[system.selectors]\nit = { event = 'up', highest = 'trem' }"),
+            11,
+            "did you mean `term`?",
+        ),
+        (
+            cat("[system.events]\nup.line = 'up'\n[system.invariants]\nit = { event = 'pu', never = true }"),
+            11,
+            "did you mean `up`?",
+        ),
+        (
+            cat("[system.events]\nup.line = 'up'\n[system.invariants]\nit = { event = 'up' }"),
+            11,
+            "expected one of `one_node_per`",
+        ),
+        (
+            cat("[[fault]]\nat = '1ms'\ndo.restart_as = { nodes = 'server', version = 'v2' }"),
+            10,
+            "no role has the version `v2`",
+        ),
+        (printing("history.model = 'regster'", &[]), 9, "did you mean `register`?"),
+        (printing("history.level = 'serializable'", &[]), 9, "has no level `serializable`"),
+    ] {
+        let lines = on(&scenario, "check FILE --json").expect(Exit::BadInput).json();
+        let [error, _summary] = &lines[..] else { panic!("expected one error, found {lines:?}") };
+        assert_eq!(error["line"], line, "{error}");
+        assert_has(&format!("{} {}", error["title"], error["help"]), &[text]);
+    }
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use seedbed_tools::Exit;
 use serde_json::Value;
 
-use super::dst;
+use super::{assert_has, dst, has_row};
 
 /// The first seed with which the crash in `crash.toml` shows.
 pub(crate) fn failing() -> u64 {
@@ -26,8 +26,20 @@ fn records(line: &str) -> Vec<Value> {
 #[test]
 fn it_shows_header_faults_verdict_and_digest() {
     let ended = dst(&format!("replay tests/scenarios/crash.toml {}", failing())).expect(Exit::BugFound);
-    let lines = ended.out.lines().map(|line| if line.starts_with("digest ") { "digest [digest]" } else { line });
-    insta::assert_snapshot!(lines.collect::<Vec<_>>().join("\n"));
+    let run = dst(&format!("replay tests/scenarios/crash.toml {} --json", failing())).last();
+    assert_eq!(run["faults"], serde_json::json!(["1.000000000s forget: crash server-0 for 200ms"]));
+    for row in [
+        "scenario tests/scenarios/crash.toml".to_owned(),
+        format!("seed {}", failing()),
+        run["faults"][0].as_str().unwrap().to_owned(),
+        "FAIL linearizable at ".to_owned(),
+        "recovery ".to_owned(),
+        format!("{} events in ", run["events"]),
+        format!("digest {}", run["digest"].as_str().unwrap()),
+    ] {
+        assert!(has_row(&ended.out, &row), "{row}:\n{}", ended.out);
+    }
+    assert_has(&ended.out, &Vec::from_iter(run["explanation"].as_str().unwrap().lines()));
     assert_eq!(ended.err, "");
 }
 

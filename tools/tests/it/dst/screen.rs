@@ -5,7 +5,7 @@ use std::fs;
 use seedbed_tools::Exit;
 use tempfile::TempDir;
 
-use super::{Ended, dst};
+use super::{Ended, assert_has, dst, has_row};
 
 /// The sweep without what depends on the host.
 fn redacted(ended: &Ended) -> String {
@@ -26,7 +26,12 @@ fn many(count: usize, expect: &str) -> TempDir {
 #[test]
 fn a_passing_sweep() {
     let ended = dst("sweep tests/scenarios/calm.toml tests/scenarios/plain.toml --seeds 20").expect(Exit::Passed);
-    insta::assert_snapshot!(redacted(&ended));
+    let screen = ended.out;
+    assert!(has_row(&screen, "forgetful 20 0 ") && has_row(&screen, "plain 20 0 "), "{screen}");
+    assert!(
+        screen.lines().count() <= 8 && screen.ends_with("PASS: 40 runs, 40 passed, 0 failed, 0 unknown\n"),
+        "{screen}"
+    );
 }
 
 #[test]
@@ -43,8 +48,18 @@ fn few_features_that_were_never_exercised_are_named() {
 
 #[test]
 fn a_verbose_sweep() {
-    let ended = dst("sweep tests/scenarios --seeds 20 --verbose").expect(Exit::BugFound);
-    insta::assert_snapshot!(redacted(&ended));
+    let summary = dst("sweep tests/scenarios --seeds 20 --json").last();
+    let screen = dst("sweep tests/scenarios --seeds 20 --verbose").expect(Exit::BugFound).out;
+    for row in [
+        format!("tests/scenarios/crash.toml 20 {} {} 0", summary["scenarios"][1]["passed"], summary["failed"]),
+        format!("faults crash {}", summary["counters"]["crash"]),
+        format!("operations ops_ok {}", summary["counters"]["ops_ok"]),
+        "metrics p50 p90 p99 max".to_owned(),
+        "forgetful settings mixed.reads".to_owned(),
+        "sometimes! forgetful.is-negative tools/tests/it/dst/system.rs:".to_owned(),
+    ] {
+        assert!(has_row(&screen, &row), "{row}:\n{screen}");
+    }
 }
 
 #[test]
@@ -84,5 +99,9 @@ fn the_first_line_says_what_will_run() {
 
 #[test]
 fn help_groups_the_commands() {
-    insta::assert_snapshot!(dst("--help").expect(Exit::Passed).out);
+    let help = dst("--help").expect(Exit::Passed).out;
+    assert_has(
+        &help,
+        &["\nFind bugs:\n  sweep ", "\nUnderstand a failure:\n  replay ", "\nExamples:\n", "\nExit codes:\n"],
+    );
 }

@@ -5,7 +5,8 @@ use std::fs;
 
 use seedbed_tools::Exit;
 
-use super::programs::{assert_has, on, start_error};
+use super::assert_has;
+use super::programs::{on, start_error};
 use super::templates::refusal;
 
 /// Two servers that run a shell line and then sleep, with further keys of `[system]` and of their role.

@@ -6,7 +6,7 @@ use std::path::Path;
 use seedbed_tools::Exit;
 use tempfile::TempDir;
 
-use super::dst;
+use super::{assert_has, dst};
 
 /// Four faults, of which a crash is enough, and settings that do not matter.
 const STORMY: &str = r#"
@@ -70,8 +70,12 @@ fn only_what_the_failure_needs_is_left() {
     let small = directory.path().join("small.toml");
     let ended = dst(&format!("shrink {scenario} 5 -o {}", small.display())).expect(Exit::Passed);
     let text = fs::read_to_string(&small).unwrap();
-    let shown = text.replace(&directory.path().display().to_string(), "DIRECTORY");
-    insta::assert_snapshot!(shown);
+    let left: toml::Table = text.parse().unwrap();
+    assert_eq!(Vec::from_iter(left.keys()), ["fault", "network", "replay", "run", "system"], "{text}");
+    let [fault] = &left["fault"].as_array().unwrap()[..] else { panic!("expected one fault:\n{text}") };
+    assert_eq!(fault["do"]["crash"].as_str(), Some("server-0"));
+    assert_eq!((left["system"]["clients"].as_integer(), left["network"].get("duplicate")), (Some(1), None));
+    assert_has(&text, &["# Failure rate: ", "# Failure rate without this fault: 0 of 20."]);
     assert!(ended.out.contains("faults") && ended.out.contains(&replay(&small)), "{}", ended.out);
 
     // It fails in the same way, with the line that it names.

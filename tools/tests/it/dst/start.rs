@@ -2,7 +2,8 @@
 
 use seedbed_tools::Exit;
 
-use super::programs::{assert_has, on};
+use super::assert_has;
+use super::programs::on;
 
 /// A server that runs a shell script, with further keys of `[system]` and of its role.
 fn server(system: &str, script: &str, role: &str) -> String {

@@ -5,7 +5,8 @@ use std::fs;
 use seedbed_tools::Exit;
 use serde_json::json;
 
-use super::programs::{CACHE, REDIS, assert_has, on};
+use super::assert_has;
+use super::programs::{CACHE, REDIS, on};
 use crate::browser::Browser;
 
 /// A client that runs a script of bash. `op F ARGUMENT RESULT` in it prints an operation and takes 10 ms.

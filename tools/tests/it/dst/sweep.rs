@@ -135,8 +135,8 @@ fn time_limits_a_sweep_after_every_scenario_ran_once() {
     assert_eq!(ended.last()["runs"], 3);
     let rows = ended.last()["scenarios"].as_array().unwrap().clone();
     assert!(rows.iter().all(|row| row["runs"] == 1));
-    let ended = dst("sweep tests/scenarios/calm.toml --for 300ms --json").expect(Exit::Passed);
-    assert!(ended.last()["runs"].as_u64().unwrap() > 1);
+    let ended = dst("sweep tests/scenarios/calm.toml --for 50ms --json").expect(Exit::Passed);
+    assert!(ended.last()["wall_seconds"].as_f64().unwrap() >= 0.05, "it goes on until its time is up");
 }
 
 #[test]

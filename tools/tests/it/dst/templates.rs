@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use seedbed_tools::Exit;
 
-use super::programs::{assert_has, failure, on};
+use super::assert_has;
+use super::programs::{failure, on};
 use super::verdicts::STORE;
 
 const GET: &str = r#"{ send = "get {key}\n", ok = 'END\n' }"#;
@@ -62,8 +63,9 @@ fn each_model_accepts_a_correct_server_and_rejects_one_that_forgets() {
         ("model = 'list-append'", format!("read = {GET}\nappend = {PUSH}\n{TRANSACTION}"), "isolation"),
     ] {
         let scenario = lists("", &format!("keys = 1\nhistory = {{ {history} }}"), &operations);
-        on(&scenario, "sweep FILE --seeds 4 --strict --verify").expect(Exit::Passed);
-        let found = on(&(scenario + KILL), "sweep FILE --seeds 20 --fail-fast --json").expect(Exit::BugFound).last();
+        on(&scenario, &format!("sweep FILE --seeds {:?} --strict --verify", seeds::sample(1, 4))).expect(Exit::Passed);
+        let found =
+            on(&(scenario + KILL), "sweep FILE --seeds 20 --fail-fast --jobs 1 --json").expect(Exit::BugFound).last();
         assert!(found["failures"][0]["signature"].as_str().unwrap().starts_with(signature), "{history}: {found}");
     }
 }
@@ -248,10 +250,16 @@ fn a_client_that_restarts_writes_no_value_again() {
 fn a_swarm_draws_the_operations_and_restarts_the_clients() {
     let swarm = "[swarm]\ntimeout = '100ms'\npower_losses = false\nkills = false\n";
     let scenario = lists("", "", &format!("get = {GET}\nput = {PUT}\nappend = {PUSH}")) + swarm;
-    let summary = on(&scenario, "sweep FILE --seeds 30 --json").expect(Exit::Passed).last();
-    assert!(summary["counters"]["client.restarted"].as_u64() > Some(0), "{summary}");
-    let plans: String = (0..20).map(|seed| on(&scenario, &format!("check --plan FILE --seed {seed}")).out).collect();
-    assert_has(&plans, &["args.appends = 0.0", "args.appends = 1.0", "args.reads = 0.0"]);
+    on(&scenario, &format!("sweep FILE --seeds {:?}", seeds::sample(3, 30))).expect(Exit::Passed);
+    seeds::find("client.restarted", 30, |seed| {
+        let run = on(&scenario, &format!("replay FILE {seed} --json")).expect(Exit::Passed).last();
+        run["counters"]["client.restarted"].as_u64()
+    });
+    let extremes = ["args.appends = 0.0", "args.appends = 1.0", "args.reads = 0.0"];
+    seeds::reach(&extremes, 20, |seed| {
+        let plan = on(&scenario, &format!("check --plan FILE --seed {seed}")).out;
+        extremes.into_iter().filter(move |draw| plan.contains(draw))
+    });
 }
 
 #[test]
@@ -316,34 +324,34 @@ fn a_reply_is_a_line_for_events() {
 
 #[test]
 fn a_wrong_template_is_an_error_that_shows_the_reply() {
-    let (register, set) = ("history.model = 'register'", "history.model = 'set'");
-    let errors = [
-        (register, format!("read = {GET}\nwrite = {}", PUT.replace("put", "set"))),
-        (register, format!("read = {GET}\nwrite = {}", PUT.replace("OK", "STORED"))),
-        (register, format!("read = {}\nwrite = {PUT}", GET.replace("get ", "get x"))),
-        (register, format!("read = {}\nwrite = {PUT}", GET.replace("END", r"\d END"))),
-        (register, format!("read = {GET}\nwrite = {PUSH}")),
-        (register, format!("read = {GET}\nwrite = {PUT}\ncas = {}", CAS.replace("^OK", "^(OK|NO)"))),
-        (register, format!("read = {GET}\nwrite = {PUT}\ncas = {}", CAS.replace("^NO", "^DENIED"))),
-        (set, format!("read = {}\nadd = {PUSH}", GET.replace(r"END\n", r"VALUES( \w*)*"))),
-        (set, format!("read = {GET}\nadd = {PUT}")),
-        ("history.model = 'mutex'", LOCK.replace("\"unlock {key} {value}", "\"put x {value}")),
-        ("history.model = 'mutex'", LOCK.replacen("^OK", "^(OK|NO)", 1)),
+    let register =
+        |read: &str, write: &str| lists("", "history.model = 'register'", &format!("read = {read}\nwrite = {write}"));
+    let with_cas = |cas: &str| register(GET, &format!("{PUT}\ncas = {cas}"));
+    let set = |read: &str, add: &str| lists("", "history.model = 'set'", &format!("read = {read}\nadd = {add}"));
+    let mutex = |operations: &str| lists("", "history.model = 'mutex'", operations);
+    let kv = |client: &str, get: &str| lists("", client, &format!("get = {get}\nput = {PUT}"));
+    let twice = GET.replace("get {key}", r"get {key}\nget {key}").replace("END", "END.*END");
+    for (scenario, operation, help) in [
+        (register(GET, &PUT.replace("put", "set")), "write", r"found `ERROR unknown command set\n`"),
+        (register(GET, &PUT.replace("OK", "STORED")), "write", r"matches `^STORED\n`, found `OK\n`"),
+        (register(&GET.replace("get ", "get x"), PUT), "read", r"succeeded, found the reply `VALUES  END\n`"),
+        (register(&GET.replace("END", r"\d END"), PUT), "read", r"matches `\d END\n`, found `VALUES  END\n`"),
+        (register(GET, PUSH), "read", "but found several in `VALUES v"),
+        (with_cas(&CAS.replace("^OK", "^(OK|NO)")), "cas", r"`ok` still matches the reply `NO\n`"),
+        (with_cas(&CAS.replace("^NO", "^DENIED")), "cas", "`fail` must match the reply to a wrong old value"),
+        (set(&GET.replace(r"END\n", r"VALUES( \w*)*"), PUSH), "read", "matches before the last value in `VALUES v"),
+        (set(GET, PUT), "read", "after `add` succeeded, found the reply `VALUES v"),
         (
-            "",
-            format!(
-                "get = {}\nput = {PUT}",
-                GET.replace("get {key}", r"get {key}\nget {key}").replace("END", "END.*END")
-            ),
+            mutex(&LOCK.replace("\"unlock {key} {value}", "\"put x {value}")),
+            "acquire",
+            r"`fail` matches the reply `NO\n`",
         ),
-        ("connect.port = 7001", format!("get = {GET}\nput = {PUT}")),
-    ];
-    // The lines that quote the scenario have the path of this checkout.
-    let is_message = |line: &&str| line.starts_with("error") || line.contains("help");
-    let messages = errors.map(|(client, operations)| {
-        refusal(&lists("", client, &operations)).lines().filter(is_message).collect::<Vec<_>>().join("\n")
-    });
-    insta::assert_snapshot!(messages.join("\n"));
+        (mutex(&LOCK.replacen("^OK", "^(OK|NO)", 1)), "acquire", "although another client holds the lock"),
+        (kv("", &twice), "get", "but found one twice in `VALUES v"),
+        (kv("connect.port = 7001", GET), "get", "cannot connect to server-0:7001"),
+    ] {
+        assert_has(&refusal(&scenario), &[&format!("`{operation}` does not work, although no fault"), help]);
+    }
 }
 
 #[test]

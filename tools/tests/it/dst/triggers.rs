@@ -6,7 +6,8 @@ use std::fs;
 
 use seedbed_tools::Exit;
 
-use super::programs::{assert_has, on};
+use super::assert_has;
+use super::programs::on;
 use super::{Ended, dst};
 
 const STORE: &str = concat!(

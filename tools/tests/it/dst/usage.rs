@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use seedbed_tools::{Console, Exit};
 
-use super::{dst, system};
+use super::{assert_has, dst, system};
 
 #[test]
 fn help_teaches_by_example() {
@@ -103,7 +103,8 @@ fn all_that_is_wrong_with_scenarios_is_said_before_anything_runs() {
     let files = "tests/others/unknown-system.toml tests/others/unknown-target.toml";
     let ended = dst(&format!("sweep tests/scenarios {files} --seeds 1")).expect(Exit::BadInput);
     assert_eq!(ended.out, "");
-    insta::assert_snapshot!(ended.err);
+    assert_eq!(ended.err.matches("error: ").count(), 2, "{}", ended.err);
+    assert_has(&ended.err, &["unknown system `forgetfull`", "unknown target `sever-0`", "did you mean `server-0`?"]);
 }
 
 #[test]

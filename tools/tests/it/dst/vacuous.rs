@@ -3,8 +3,9 @@
 use seedbed_tools::Exit;
 use serde_json::json;
 
+use super::assert_has;
 use super::dst;
-use super::programs::{CACHE, REDIS, assert_has, failure, on, start_error};
+use super::programs::{CACHE, REDIS, failure, on, start_error};
 
 /// A server with a flaw, and the client that only connects.
 fn flawed(flaw: &str, keys: &str) -> String {

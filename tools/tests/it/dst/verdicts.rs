@@ -1,6 +1,9 @@
 //! The planted bugs of the built-in client. `tools/tests/verdicts/README.md` describes the two lists.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
+use std::path::Path;
+use std::sync::LazyLock;
 use std::{env, fs};
 
 use seedbed_tools::Exit;
@@ -84,7 +87,8 @@ fn table(json: serde_json::Value) -> Table {
 }
 
 fn client(protocol: &str, model: &str) -> serde_json::Value {
-    let templates: Table = read::<BTreeMap<String, Table>>("templates.toml").remove(protocol).expect(protocol);
+    static TEMPLATES: LazyLock<BTreeMap<String, Table>> = LazyLock::new(|| read("templates.toml"));
+    let templates = &TEMPLATES[protocol];
     let (_, operations) = MODELS.iter().chain(&WITH_REVISIONS).find(|(name, _)| *name == model).expect(model);
     let operations: Table = operations.iter().map(|(name, it)| ((*name).to_owned(), templates[*it].clone())).collect();
     let history = match model.strip_prefix("eventual-") {
@@ -127,21 +131,35 @@ impl Row {
         scenario
     }
 
-    /// Sweeps a scenario of this row. An error says what is wrong with the verdict.
+    /// Runs a scenario of this row. An error says what is wrong with the verdict.
     fn check(&self, scenario: &Table, is_defect: bool) -> Result<(), String> {
-        // One run proves that a bug is found, and most are found by the first. Any other verdict needs all seeds.
-        let is_bug = is_defect && self.expect.as_ref().is_some_and(|signature| !signature.starts_with("unknown:"));
-        if is_bug && self.check_seeds(scenario, is_defect, 1).is_ok() {
-            return Ok(());
-        }
-        self.check_seeds(scenario, is_defect, self.seeds.unwrap_or(3))
-    }
-
-    fn check_seeds(&self, scenario: &Table, is_defect: bool, seeds: u64) -> Result<(), String> {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("row.toml");
         fs::write(&path, scenario.to_string()).unwrap();
-        let sweep = format!("sweep {} --seeds {seeds} --jobs 1", path.display());
+        let count = self.seeds.unwrap_or(3);
+        match self.expect.as_ref().filter(|signature| is_defect && !signature.starts_with("unknown:")) {
+            // One run proves that a bug is found. A sweep makes it three times, and is needed only for its screen.
+            Some(bug) if self.says.is_none() && (0..count).any(|seed| self.finds(bug, &path, seed)) => Ok(()),
+            Some(_) => self.check_sweep(&path, is_defect, 0..count),
+            None => self.check_sweep(&path, is_defect, seeds::sample(1, count)),
+        }
+    }
+
+    /// Whether a run fails with a signature that begins with `bug`.
+    fn finds(&self, bug: &str, path: &Path, seed: u64) -> bool {
+        let ended = dst(&format!("replay {} {seed} --json", path.display()));
+        ended.exit == Exit::BugFound && {
+            let run = ended.last();
+            run["signature"].as_str().unwrap().starts_with(bug) && self.has_acted(&run["counters"])
+        }
+    }
+
+    fn has_acted(&self, counters: &serde_json::Value) -> bool {
+        self.quirks.is_empty() || !counters["program.quirk"].is_null()
+    }
+
+    fn check_sweep(&self, path: &Path, is_defect: bool, seeds: Range<u64>) -> Result<(), String> {
+        let sweep = format!("sweep {} --seeds {seeds:?} --jobs 1", path.display());
         let ended = dst(&format!("{sweep} --json"));
         let expected = match &self.expect {
             _ if !is_defect => Exit::Passed,
@@ -157,7 +175,7 @@ impl Row {
         if ended.exit != expected {
             return wrong(format!("expected {expected:?}, found {:?}", ended.exit));
         }
-        if let Some(text) = self.says.as_ref().filter(|text| !screen().contains(*text)) {
+        if let Some(text) = self.says.as_ref().filter(|text| !ended.err.contains(*text) && !screen().contains(*text)) {
             return wrong(format!("expected the text `{text}`"));
         }
         if expected == Exit::BadInput {
@@ -167,9 +185,7 @@ impl Row {
         let mut signatures = summary["failures"].as_array().unwrap().iter().map(|it| it["signature"].as_str().unwrap());
         match &self.expect {
             Some(expected) if !signatures.any(|it| it.starts_with(expected)) => wrong(format!("expected {expected}")),
-            _ if !self.quirks.is_empty() && summary["counters"]["program.quirk"].is_null() => {
-                wrong("no quirk has acted".to_owned())
-            }
+            _ if !self.has_acted(&summary["counters"]) => wrong("no quirk has acted".to_owned()),
             _ => Ok(()),
         }
     }
