@@ -1,8 +1,8 @@
 //! A `dst` whose system does with some seeds what no system should: it hangs, aborts, overflows its stack. The tests of
 //! the sweep see to it that each costs that one seed.
 //!
-//! Its parameters say which seeds: `seeds = { hang = [3], abort = [5, 7] }`. With `MISBEHAVING_WORKER` in the
-//! environment its workers are no workers.
+//! Its parameters say which seeds: `seeds = { hang = [3], abort = [5, 7] }`. The variable `MISBEHAVING_WORKER`
+//! changes its workers: with `absent` or `senseless` they are no workers, and with `restless` they never stop.
 
 use std::collections::BTreeMap;
 use std::hint::black_box;
@@ -16,10 +16,13 @@ use std::sync::{Arc, Mutex, Once};
 use std::task::Poll;
 use std::time::Duration;
 
+use nix::sys::signal::{Signal, raise};
 use seedbed::check::{Check, Finished, Linearizable, Verdict, Violation};
 use seedbed::models::{Register, RegisterOp as Op, RegisterRet as Ret};
 use seedbed::{Client, Cluster, Manifest, System, planted, time};
 use serde::{Deserialize, Serialize};
+
+const WORKER: &str = "MISBEHAVING_WORKER";
 
 struct Misbehaving;
 
@@ -44,8 +47,13 @@ enum How {
     Allocate,
     /// Keep a part of the memory for ever.
     Leak,
-    /// Take long, so that somebody can kill the process.
-    Slow,
+    /// Stop the process, which then waits for a test for any time and without using the processor. The second process
+    /// of a comparison does not stop.
+    Stop,
+    /// The same, between two computations that are long enough for the watchdog to see them.
+    StopMidway,
+    /// Never end, and make progress every few milliseconds.
+    Crawl,
     Exit,
     /// Exit as if all was well.
     Succeed,
@@ -196,8 +204,18 @@ async fn mixed(cx: Client<Params>, _: seedbed::NoArgs) {
         }
         if value == 7 {
             how.iter().for_each(|how| misbehave(*how));
+            if how.contains(&How::Crawl) {
+                crawl().await;
+            }
         }
         time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+async fn crawl() {
+    loop {
+        compute(10_000_000);
+        time::sleep(Duration::from_micros(1)).await;
     }
 }
 
@@ -281,11 +299,17 @@ fn misbehave(how: How) {
         How::Allocate => {
             let mut all = Vec::new();
             loop {
-                all.push(black_box(vec![1_u8; 64 << 20]));
+                all.push(black_box(vec![1_u8; 4 << 20]));
             }
         }
-        How::Leak => std::mem::forget(black_box(vec![1_u8; 40 << 20])),
-        How::Slow => compute(3_000_000_000),
+        How::Leak => std::mem::forget(black_box(vec![1_u8; 20 << 20])),
+        // The second process has an environment of its own.
+        How::Stop | How::StopMidway if std::env::var(WORKER).is_ok_and(|kind| kind != "restless") => {
+            let steps = if how == How::StopMidway { 600_000_000 } else { 0 };
+            compute(steps);
+            raise(Signal::SIGSTOP).unwrap();
+            compute(steps);
+        }
         How::Exit => std::process::exit(7),
         How::Succeed => std::process::exit(0),
         How::AbortElsewhere => {
@@ -321,6 +345,8 @@ fn misbehave(how: How) {
         How::Markup => println!("{MARKUP}"),
         How::Flood => loop {
             println!("{}", "water ".repeat(1000));
+            // The parent takes far longer to read a line than the run takes to print it.
+            compute(1_000_000);
         },
         How::Garbage => {
             std::io::stdout().write_all(&[0xff, 0xfe, 0x1e, 0x1b, b'[', b'3', b'1', b'm', 0, 0x1e]).unwrap();
@@ -337,7 +363,7 @@ fn deeper(n: u64) -> u64 {
 
 fn main() -> ExitCode {
     if std::env::args().nth(1).as_deref() == Some("worker") {
-        match std::env::var("MISBEHAVING_WORKER").as_deref() {
+        match std::env::var(WORKER).as_deref() {
             Ok("absent") => return ExitCode::from(4),
             // Stdin is the socket.
             Ok("senseless") => {
@@ -346,5 +372,6 @@ fn main() -> ExitCode {
             _ => {}
         }
     }
+    seedbed_tools::set_shortest_hang(Duration::from_millis(200));
     seedbed_tools::main(vec![Box::new(Misbehaving)])
 }

@@ -2,6 +2,7 @@
 //! `program`. That path is relative, so a process with another working directory cannot build it.
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use seedbed::models::{RegisterOp, RegisterRet};
 use seedbed::program::Executable;
@@ -44,5 +45,6 @@ async fn read(cx: Client<Params>, _: NoArgs) {
 
 fn main() -> ExitCode {
     seedbed_tools::set_omitted_systems(&["tocking"], "build it with `make tocking`");
+    seedbed_tools::set_shortest_hang(Duration::from_millis(200));
     seedbed_tools::main(vec![Box::new(Ticking)])
 }

@@ -94,6 +94,7 @@ pub use base::build::set_commit;
 pub use base::exit::Exit;
 pub use catalog::registry::set_omitted_systems;
 pub use commands::console::Console;
+pub use exec::worker::watchdog::set_shortest_hang;
 
 /// Runs `dst` for the given systems, using the process's arguments and terminal, and returns the exit code.
 ///

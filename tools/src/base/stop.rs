@@ -109,8 +109,8 @@ mod tests {
 
     #[test]
     fn what_is_ignored_is_known() {
-        // Rust's runtime ignores SIGPIPE.
+        // Rust's runtime ignores SIGPIPE, and no process can ignore SIGKILL.
         assert!(is_ignored(signal_hook::consts::SIGPIPE));
-        assert!(!is_ignored(SIGTERM));
+        assert!(!is_ignored(signal_hook::consts::SIGKILL));
     }
 }

@@ -8,7 +8,7 @@
 //! The memory limit applies to the pages in use. It is checked ten times a second, so a run can exceed it briefly.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread;
 use std::time::Duration;
 
@@ -20,7 +20,8 @@ use serde::{Deserialize, Serialize};
 use super::limits::memory_in_use;
 
 /// A shorter computation is not a hang, however short the limit is.
-const SHORTEST_HANG: Duration = Duration::from_secs(3);
+static SHORTEST_HANG: OnceLock<Duration> = OnceLock::new();
+const DEFAULT_SHORTEST_HANG: Duration = Duration::from_secs(3);
 
 /// The bounds of the interval at which the watchdog looks at the run.
 const MIN_INTERVAL: Duration = Duration::from_millis(1);
@@ -52,9 +53,16 @@ pub(crate) enum Overrun {
     Locked,
 }
 
+/// Replaces the least time without progress that counts as a hang. The tests of this crate provoke dozens of hangs, and
+/// would otherwise spend most of their time in them.
+#[doc(hidden)]
+pub fn set_shortest_hang(time: Duration) {
+    SHORTEST_HANG.get_or_init(|| time);
+}
+
 /// The time without progress after which a run with this limit hangs.
 pub(super) fn hang_after(limit: Duration) -> Duration {
-    limit.max(SHORTEST_HANG)
+    limit.max(SHORTEST_HANG.get().copied().unwrap_or(DEFAULT_SHORTEST_HANG))
 }
 
 /// The time that one run has used.

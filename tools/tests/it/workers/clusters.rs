@@ -157,7 +157,7 @@ fn no_job_is_waited_for_forever() {
 
 #[test]
 fn a_task_is_retried_only_if_its_shard_has_not_ended() {
-    let directory = scenarios(&[("a", "seeds = { panic = [0], differ = [1], hang = [6] }")]);
+    let directory = scenarios(&[("a", "seeds = { panic = [0], differ = [1], stop = [6] }")]);
     dst(
         &directory,
         "sweep a.toml --seeds 8 --verify --on kubernetes --image dst:1 --tasks 8 --results results --print",
@@ -198,12 +198,12 @@ fn signals_to_the_workers_of_a_cut_shard_are_no_bug() {
 /// Slurm may suspend a task for as long as another job needs the node.
 #[test]
 fn a_suspended_run_does_not_hang() {
-    let directory = scenarios(&[("a", "seeds = { slow = [0] }")]);
-    let mut sweep = dst(&directory, "sweep a.toml --seeds 1 --timeout 10s");
-    sweep.wait_for("about to misbehave");
-    let all: Vec<Pid> = sweep.workers.iter().map(|worker| Pid::from_raw(*worker)).chain([sweep.pid()]).collect();
-    all.iter().for_each(|process| kill(*process, Signal::SIGSTOP).unwrap());
-    std::thread::sleep(std::time::Duration::from_secs(10));
-    all.iter().for_each(|process| kill(*process, Signal::SIGCONT).unwrap());
+    let directory = scenarios(&[("a", "seeds = { stop-midway = [0] }")]);
+    let mut sweep = dst(&directory, "sweep a.toml --seeds 1 --timeout 3s");
+    let worker = sweep.wait_for_stop();
+    sweep.signal(Signal::SIGSTOP);
+    std::thread::sleep(std::time::Duration::from_secs(4));
+    kill(worker, Signal::SIGCONT).unwrap();
+    sweep.signal(Signal::SIGCONT);
     sweep.end().expect(0);
 }

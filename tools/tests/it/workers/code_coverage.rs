@@ -7,8 +7,9 @@ use std::process::Command;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::test::{assert_has, run};
+use super::test::run;
 use super::{Ended, dst, scenarios};
+use crate::dst::assert_has;
 
 const C: &str = include_str!("../../code_coverage/subject.c");
 const GO: &str = include_str!("../../code_coverage/subject.go");

@@ -5,7 +5,8 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use super::test::{assert_has, command, failed_run, run};
+use super::test::{command, failed_run, find_failure, run};
+use crate::dst::assert_has;
 
 /// A directory with the executable `subject`.
 struct Subject(TempDir);
@@ -34,17 +35,18 @@ impl Subject {
 #[test]
 fn a_race_between_two_plain_stores_needs_memory_breakpoints_and_shrinks_to_one_of_them() {
     let subject = Subject::new();
-    let printed = subject.dst("test --seeds 200 -- ./subject publishes", 1);
+    let printed = find_failure(subject.0.path(), "-- ./subject publishes", "consume: Assertion", 200);
     let (scenario, seed) = failed_run(&printed);
     subject.dst(&format!("shrink {scenario} {seed} -o small.toml"), 0);
     assert_has(&subject.dst("explain small.toml --text", 0), &["was preempted for", " in publish"]);
     subject.edit(scenario, "memory_breakpoints", "0");
-    subject.dst("sweep edited.toml --seeds 200", 0);
+    subject.dst(&format!("replay edited.toml {seed}"), 0);
+    subject.dst(&format!("sweep edited.toml --seeds {:?}", seeds::sample(10, 200)), 0);
 }
 
 #[test]
 fn barriers_hold_all_threads_of_a_kind_in_one_window() {
-    assert_has(&Subject::new().dst("test --seeds 1000 -- ./subject crowds", 1), &["consume: Assertion"]);
+    find_failure(Subject::new().0.path(), "-- ./subject crowds", "consume: Assertion", 1000);
 }
 
 #[test]
@@ -55,9 +57,9 @@ fn memory_breakpoints_leave_a_loop_that_computes() {
 
 #[test]
 fn a_deadlock_beside_a_ticker_names_the_holders_and_does_not_end_the_other_seeds() {
-    let printed = Subject::new().dst("test --seeds 60 -- ./subject deadlocks", 1);
+    let printed = Subject::new().dst("test --seeds 20 -- ./subject deadlocks", 1);
     let holders = ["which the main thread holds", "which thread 102 holds", " in lock_backwards"];
-    assert_has(&printed, &["is deadlocked: the test has been blocked", " of 60 seeds failed"]);
+    assert_has(&printed, &["is deadlocked: the test has been blocked", " of 20 seeds failed"]);
     assert_has(&printed, &holders);
 }
 

@@ -1,7 +1,6 @@
 //! Each way in which a run can take its process with it.
 
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 use serde_json::Value;
 
 use super::{Ended, dst, scenarios, sweep, sweep_with};
@@ -76,10 +75,10 @@ fn a_replay_names_how_a_run_ends_its_process_and_lives_on() {
         "seeds = { hang = [1], abort = [2], overflow = [3], allocate = [4], exit = [5], succeed = [7] }",
     )]);
     for (seed, signature, flags) in [
-        (1, "process:hang", "--timeout 2s"),
+        (1, "process:hang", "--timeout 200ms"),
         (2, "process:abort", ""),
         (3, "process:stack-overflow", ""),
-        (4, "unknown:out-of-memory", "--memory 512MiB"),
+        (4, "unknown:out-of-memory", "--memory 256MiB"),
         (5, "process:exit-7", ""),
         (7, "process:exit-0", ""),
     ] {
@@ -104,7 +103,7 @@ fn an_overflow_of_the_stack() {
 
 #[test]
 fn more_memory_than_allowed() {
-    costs_one_seed("seeds = { allocate = [3] }", "--memory 512MiB", "unknown:out-of-memory");
+    costs_one_seed("seeds = { allocate = [3] }", "--memory 256MiB", "unknown:out-of-memory");
 }
 
 #[test]
@@ -123,8 +122,8 @@ fn an_exit_with_success() {
 
 #[test]
 fn a_hang() {
-    let failure = costs_one_seed("seeds = { hang = [3] }", "--timeout 3s", "process:hang");
-    assert!(failure["explanation"].as_str().unwrap().contains("no progress for 3s of CPU time"), "{failure}");
+    let failure = costs_one_seed("seeds = { hang = [3] }", "--timeout 200ms", "process:hang");
+    assert!(failure["explanation"].as_str().unwrap().contains("no progress for 200ms of CPU time"), "{failure}");
     names_the_place(&failure);
 }
 
@@ -150,7 +149,7 @@ fn a_time_that_never_ends() {
 
 #[test]
 fn a_flood_of_output() {
-    let failure = costs_one_seed("seeds = { flood = [3] }", "--timeout 3s", "process:hang");
+    let failure = costs_one_seed("seeds = { flood = [3] }", "--timeout 200ms", "process:hang");
     assert!(failure["explanation"].as_str().unwrap().len() < 10_000, "{failure}");
 }
 
@@ -167,25 +166,23 @@ fn output_that_is_no_text() {
 
 #[test]
 fn a_destructor_that_blocks() {
-    let failure = costs_one_seed("seeds = { block-in-drop = [3] }", "--timeout 3s", "process:hang");
+    let failure = costs_one_seed("seeds = { block-in-drop = [3] }", "--timeout 200ms", "process:hang");
     names_the_place(&failure);
 }
 
 #[test]
 fn a_destructor_that_waits_for_the_lock_of_another_task() {
-    let failure = costs_one_seed("seeds = { lock-in-drop = [3] }", "--timeout 3s", "process:hang");
+    let failure = costs_one_seed("seeds = { lock-in-drop = [3] }", "--timeout 200ms", "process:hang");
     names_the_place(&failure);
 }
 
 #[test]
 fn a_worker_that_is_killed_from_outside_again_and_again() {
-    let directory = scenarios(&[("s", "seeds = { hang = [3] }")]);
-    let mut running = sweep(&directory, "--seeds 10 --json --jobs 1 --timeout 1h");
+    let directory = scenarios(&[("s", "seeds = { stop = [3] }")]);
+    let mut running = sweep(&directory, "--seeds 10 --json --jobs 1");
     for _ in 0..2 {
         running.wait_for("about to misbehave with seed 3");
-        for worker in &running.workers {
-            let _ = kill(Pid::from_raw(*worker), Signal::SIGKILL);
-        }
+        kill(running.wait_for_stop(), Signal::SIGKILL).unwrap();
     }
     let summary = running.end().expect(3).summary();
     assert_eq!(
@@ -197,15 +194,16 @@ fn a_worker_that_is_killed_from_outside_again_and_again() {
 
 #[test]
 fn a_run_that_was_killed_from_outside_once_is_no_bug() {
-    let directory = scenarios(&[("s", "seeds = { slow = [3] }")]);
+    let directory = scenarios(&[("s", "seeds = { stop = [3] }")]);
     for signal in [Signal::SIGKILL, Signal::SIGTERM] {
         let mut running = sweep(&directory, "--seeds 10 --json --jobs 1");
         running.wait_for("about to misbehave with seed 3");
-        let [worker] = running.workers.iter().copied().collect::<Vec<_>>()[..] else {
-            panic!("one job has one worker")
-        };
-        kill(Pid::from_raw(worker), signal).unwrap();
+        let first = running.wait_for_stop();
+        kill(first, signal).unwrap();
+        // SIGTERM acts when the process continues. After SIGKILL it may be gone.
+        let _ = kill(first, Signal::SIGCONT);
         running.wait_for("about to misbehave with seed 3");
+        kill(running.wait_for_stop(), Signal::SIGCONT).unwrap();
         let summary = running.end().expect(0).summary();
         assert_eq!((&summary["passed"], &summary["harness_failures"]), (&10.into(), &0.into()), "{signal}");
     }
@@ -215,7 +213,7 @@ fn a_run_that_was_killed_from_outside_once_is_no_bug() {
 fn memory_that_other_runs_took_is_no_bug_of_a_run() {
     let leaks = "seeds = { leak = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19] }";
     let directory = scenarios(&[("s", leaks)]);
-    let summary = sweep(&directory, "--seeds 20 --json --jobs 1 --memory 512MiB").end().expect(0).summary();
+    let summary = sweep(&directory, "--seeds 20 --json --jobs 1 --memory 256MiB").end().expect(0).summary();
     assert_eq!((&summary["passed"], &summary["nondeterministic"]), (&20.into(), &0.into()));
 }
 
@@ -285,8 +283,8 @@ fn without_a_worker_the_sweep_ends_as_the_harness_failing() {
 #[test]
 fn a_check_that_history_is_too_much_for_leaves_it_in_the_bundle() {
     for (how, flags, signature) in [
-        ("hang-check", "--timeout 1s", "unknown:timeout"),
-        ("allocate-check", "--memory 512MiB", "unknown:out-of-memory"),
+        ("hang-check", "--timeout 200ms", "unknown:timeout"),
+        ("allocate-check", "--memory 256MiB", "unknown:out-of-memory"),
     ] {
         let directory = scenarios(&[("s", &format!("seeds = {{ {how} = [1] }}"))]);
         let summary = sweep(&directory, &format!("--seeds 2 --json --bundles bugs {flags}")).end().expect(4).summary();

@@ -28,8 +28,8 @@ fn directory() -> TempDir {
         ("calm", "seeds = {}"),
         ("panics", "seeds = { panic = [1, 2, 3] }"),
         ("differs", "seeds = { differ = [1] }"),
-        ("hangs", "seeds = { hang = [4] }"),
-        ("panics-and-hangs", "seeds = { panic = [1], hang = [4] }"),
+        ("stops", "seeds = { stop = [4] }"),
+        ("panics-and-stops", "seeds = { panic = [1], stop = [4] }"),
         ("unmet", "seeds = {}\n[expect]\nsweep_seeds = 4\nsweep = { crash = 1 }"),
         ("unmet-run", "seeds = {}\n[expect.run]\ncrash = 1"),
         ("exceeded", "seeds = {}\n[expect.sweep]\nops_ok = { max = 1 }"),
@@ -107,7 +107,7 @@ fn a_sweep_that_ends_by_itself() {
     agree(&directory, "no worker", BROKEN, no_worker);
 }
 
-/// Sweeps until a run hangs, and sends a signal.
+/// Sweeps until a run stops its worker, and sends a signal.
 fn signalled(directory: &TempDir, line: &str, signal: Signal) -> Ended {
     let mut running = dst(directory, &format!("sweep {line} --seeds 1000 --jobs 1 --timeout 1h"));
     running.wait_for("about to misbehave with seed 4");
@@ -119,7 +119,7 @@ fn signalled(directory: &TempDir, line: &str, signal: Signal) -> Ended {
 fn a_sweep_that_is_interrupted() {
     let directory = directory();
     for (line, signal, verdict) in
-        [("hangs.toml", Signal::SIGTERM, INCOMPLETE), ("panics-and-hangs.toml", Signal::SIGINT, BUG)]
+        [("stops.toml", Signal::SIGTERM, INCOMPLETE), ("panics-and-stops.toml", Signal::SIGINT, BUG)]
     {
         agree(&directory, line, verdict, |flags| signalled(&directory, &format!("{line} {flags}"), signal));
         assert!(read(&directory, "r.xml").contains(r#"type="incomplete""#), "{line}");
@@ -146,7 +146,7 @@ fn a_merge() {
         agree(&directory, sweep, verdict, |flags| merge(line, flags));
         fs::remove_dir_all(directory.path().join("results")).unwrap();
     }
-    signalled(&directory, "hangs.toml --results results", Signal::SIGTERM);
+    signalled(&directory, "stops.toml --results results", Signal::SIGTERM);
     agree(&directory, "a cut shard", INCOMPLETE, |flags| merge("", flags));
     fs::remove_dir_all(directory.path().join("results")).unwrap();
     dst(&directory, "sweep undecided.toml --seeds 2 --shard slice:1/2 --results results").end().expect(4);
@@ -191,17 +191,17 @@ fn a_bundle_that_cannot_be_written_fails_all_reports() {
 fn a_sweep_that_is_killed_keeps_its_bugs_and_no_earlier_pass() {
     let directory = directory();
     dst(&directory, &format!("sweep calm.toml --seeds 1 {FILES}")).end().expect(0);
-    signalled(&directory, &format!("hangs.toml {FILES}"), Signal::SIGKILL);
+    signalled(&directory, &format!("stops.toml {FILES}"), Signal::SIGKILL);
     assert!(is_red(&read(&directory, "r.xml")) && read(&directory, "r.md").starts_with(INCOMPLETE.3));
 
     let mut running =
-        dst(&directory, &format!("sweep panics-and-hangs.toml --seeds 9 --timeout 1h --bundles bugs {FILES}"));
+        dst(&directory, &format!("sweep panics-and-stops.toml --seeds 9 --timeout 1h --bundles bugs {FILES}"));
     running.wait_for("found panic:");
     running.signal(Signal::SIGKILL);
     running.end();
     for text in [read(&directory, "r.xml"), read(&directory, "r.md")] {
         assert!(
-            text.contains("has not finished") && text.contains("cargo dst replay panics-and-hangs.toml 1"),
+            text.contains("has not finished") && text.contains("cargo dst replay panics-and-stops.toml 1"),
             "{text}"
         );
     }

@@ -11,7 +11,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::test::run;
-use super::{Ended, Sweep, children, dst, is_alive};
+use super::{Ended, Sweep, children, dst, is_alive, with_enough_time};
 
 const STORE: &str = include_str!("store.c");
 
@@ -34,7 +34,8 @@ max_down = "all"
 "#;
 
 const SHARED: &str = "seeds_per_setup = 8\n";
-const CRASH: &str = "main = '2s'\n[[fault]]\nat = { draw = ['500ms', '1s'] }\nfor = '10ms'\ndo.crash = 'server'\n";
+const CRASH: &str =
+    "main = '500ms'\n[[fault]]\nat = { draw = ['100ms', '300ms'] }\nfor = '10ms'\ndo.crash = 'server'\n";
 
 /// A directory with `store.toml`. `rest` continues its table `[run]`.
 fn store(mode: &str, rest: &str) -> TempDir {
@@ -61,7 +62,7 @@ fn watch(mut command: Sweep, mut look: impl FnMut(&Sweep, &[BTreeSet<i32>; 3])) 
         let all = generations(&command);
         look(&command, &all);
         command.workers.extend(all.into_iter().flatten());
-        thread::sleep(Duration::from_millis(1));
+        thread::sleep(Duration::from_millis(2));
     }
     command.end()
 }
@@ -101,7 +102,9 @@ fn seeds_that_share_a_setup_differ_from_the_main_phase_on() {
 }
 
 #[test]
-fn processes_and_memory_do_not_grow_over_a_thousand_runs_from_one_snapshot() {
+fn processes_and_memory_do_not_grow_over_many_runs_from_one_snapshot() {
+    // The seeds must share their setup, so only their number is that of the sample.
+    let runs = seeds::sample(60, 1000).count();
     let directory = store("sync", "seeds_per_setup = 1000\nmain = '100ms'\n");
     let resident_pages = |pid: &i32| -> Option<u64> {
         fs::read_to_string(format!("/proc/{pid}/statm"))
@@ -113,11 +116,14 @@ fn processes_and_memory_do_not_grow_over_a_thousand_runs_from_one_snapshot() {
             .filter(|pages| *pages > 0)
     };
     let mut sizes = Vec::new();
-    let ended = watch(dst(&directory, "sweep . --seeds 1000 --jobs 1 --json"), |_, [_, snapshots, continuations]| {
-        assert!(snapshots.len() <= 1 && continuations.len() <= 1, "{snapshots:?} {continuations:?}");
-        sizes.extend(snapshots.iter().filter(|_| !continuations.is_empty()).filter_map(resident_pages));
-    });
-    assert_eq!(ended.summary()["runs"], 1000);
+    let ended = watch(
+        dst(&directory, &format!("sweep . --seeds {runs} --jobs 1 --json")),
+        |_, [_, snapshots, continuations]| {
+            assert!(snapshots.len() <= 1 && continuations.len() <= 1, "{snapshots:?} {continuations:?}");
+            sizes.extend(snapshots.iter().filter(|_| !continuations.is_empty()).filter_map(resident_pages));
+        },
+    );
+    assert_eq!(ended.summary()["runs"], runs);
     let (early, last) = (sizes[sizes.len() / 10], sizes[sizes.len() - 1]);
     assert!(last <= early + 64, "the snapshot has grown from {early} to {last} pages");
 }
@@ -125,7 +131,7 @@ fn processes_and_memory_do_not_grow_over_a_thousand_runs_from_one_snapshot() {
 #[test]
 fn a_run_whose_snapshot_is_killed_is_made_from_its_start() {
     let directory = store("lazy", &format!("{SHARED}{CRASH}"));
-    let line = "sweep . --seeds 16 --jobs 1 --json";
+    let line = "sweep . --seeds 8 --jobs 1 --json";
     let results = |ended: Ended| (ended.summary()["counters"].clone(), ended.json().split_last().unwrap().1.to_vec());
     let expected = results(dst(&directory, line).end().expect(1));
     for generation in [1, 2] {
@@ -141,15 +147,18 @@ fn a_run_whose_snapshot_is_killed_is_made_from_its_start() {
 #[test]
 fn the_limits_hold_for_the_children_of_a_snapshot() {
     // The first seed has no fault and leaves a snapshot. The second one restarts the server.
-    for (mode, limit, signature) in [("hang", "--timeout 1s", "process:hang"), ("grow", "--memory 256MiB", "memory")] {
+    for (mode, limit, signature) in [("hang", "--timeout TIME", "process:hang"), ("grow", "--memory 256MiB", "memory")]
+    {
         let directory = store(mode, &format!("{SHARED}{CRASH}enabled = {{ chance = 0.5 }}\n"));
         let has_fault = |seed: &u64| {
             without_snapshots(&directory, &format!("check --plan store.toml --seed {seed}")).contains("crash")
         };
         let calm = (0..).find(|seed| seed % 8 < 7 && !has_fault(seed) && has_fault(&(seed + 1))).unwrap();
         let line = format!("sweep . --seeds {calm}..{} --jobs 1 --json {limit}", calm + 2);
-        let (ended, [.., continuations]) = count_processes(&directory, &line);
-        let summary = ended.summary();
+        let (summary, continuations) = with_enough_time(|time| {
+            let (ended, [.., continuations]) = count_processes(&directory, &line.replace("TIME", time));
+            (!ended.out.contains("unknown:timeout")).then(|| (ended.summary(), continuations))
+        });
         assert!(continuations == 1 && summary["passed"] == 1, "{continuations} {summary}");
         assert!(summary["failures"][0]["signature"].as_str().unwrap().contains(signature), "{summary}");
     }
@@ -186,8 +195,8 @@ fn searches_keep_their_workers_and_find_what_they_find_without_snapshots() {
     let path = directory.path().join("store.toml");
     let small = directory.path().join("small.toml");
     for line in [
-        format!("explain {} {seed} --likelihood --moments 4 --tries 4 --text --jobs 1", path.display()),
-        format!("shrink {} {seed} --shrink-runs 40 --jobs 1 --output {}", path.display(), small.display()),
+        format!("explain {} {seed} --likelihood --moments 3 --tries 3 --text --jobs 1", path.display()),
+        format!("shrink {} {seed} --shrink-runs 20 --jobs 1 --output {}", path.display(), small.display()),
     ] {
         let (ended, [workers, _, continuations]) = count_processes(&directory, &line);
         assert!(workers <= 6 && continuations > 0, "{line}: {workers} {continuations}");

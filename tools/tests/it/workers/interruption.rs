@@ -11,27 +11,18 @@ use super::{Sweep, launch, program, scenarios, sweep};
 
 const ENDLESS: &str = "--seeds 1000 --jobs 1 --timeout 1h";
 
-/// A sweep that hangs in seed 5.
-fn hanging(others: &str, flags: &str) -> (tempfile::TempDir, Sweep) {
-    let directory = scenarios(&[("s", &format!("seeds = {{ hang = [5], {others} }}"))]);
+/// A sweep that never gets past seed 5.
+fn stuck(others: &str, flags: &str) -> (tempfile::TempDir, Sweep) {
+    let directory = scenarios(&[("s", &format!("seeds = {{ stop = [5], {others} }}"))]);
     let mut running = sweep(&directory, &format!("{ENDLESS} {flags}"));
     running.wait_for("about to misbehave with seed 5");
     (directory, running)
 }
 
-/// Whether this process was started with the signal ignored, as its children then are: see proc_pid_status(5).
-fn is_ignored(signal: Signal) -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap();
-    u64::from_str_radix(mask.trim(), 16).unwrap() >> (signal as i32 - 1) & 1 == 1
-}
-
 #[test]
 fn an_interrupted_sweep_says_what_was_done() {
-    // Under `nohup` a hangup counts for nothing, see below.
-    let hangup = (!is_ignored(Signal::SIGHUP)).then_some(Signal::SIGHUP);
-    for signal in [Signal::SIGINT, Signal::SIGTERM].into_iter().chain(hangup) {
-        let (_directory, running) = hanging("", "--json");
+    for signal in [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP] {
+        let (_directory, running) = stuck("", "--json");
         running.signal(signal);
         let summary = running.end().expect(3).summary();
         assert_eq!((&summary["runs"], &summary["passed"]), (&5.into(), &5.into()));
@@ -42,7 +33,7 @@ fn an_interrupted_sweep_says_what_was_done() {
 
 #[test]
 fn a_hangup_that_is_ignored_counts_for_nothing() {
-    let directory = scenarios(&[("s", "seeds = { hang = [5] }")]);
+    let directory = scenarios(&[("s", "seeds = { stop = [5] }")]);
     let mut nohup = Command::new("sh");
     nohup.args(["-c", "trap '' HUP; exec \"$0\" \"$@\""]).arg(program());
     let mut running = launch(nohup, &directory, &format!("sweep . {ENDLESS}"), "");
@@ -55,7 +46,7 @@ fn a_hangup_that_is_ignored_counts_for_nothing() {
 
 #[test]
 fn an_interrupted_sweep_is_no_failure_of_the_harness_to_a_reader() {
-    let (directory, running) = hanging("", "--markdown page.md --junit page.xml");
+    let (directory, running) = stuck("", "--markdown page.md --junit page.xml");
     running.signal(Signal::SIGINT);
     let ended = running.end().expect(3);
     let verdict = "NO VERDICT: interrupted: 5 runs, 5 passed, 0 failed, 0 unknown, of 1000 requested";
@@ -66,7 +57,7 @@ fn an_interrupted_sweep_is_no_failure_of_the_harness_to_a_reader() {
 
 #[test]
 fn a_bug_that_was_found_before_is_still_found() {
-    let (_directory, running) = hanging("abort = [2]", "");
+    let (_directory, running) = stuck("abort = [2]", "");
     running.signal(Signal::SIGINT);
     let ended = running.end().expect(1);
     assert!(ended.out.contains("process:abort"), "{}", ended.out);
@@ -76,7 +67,13 @@ fn a_bug_that_was_found_before_is_still_found() {
 
 #[test]
 fn the_second_signal_ends_it_at_once() {
-    let (_directory, mut running) = hanging("", "");
+    // The output is a full pipe, so the sweep cannot end by itself, however late the second signal comes.
+    let directory = scenarios(&[("s", "seeds = { stop = [5] }")]);
+    let fill = "mkfifo out; exec 3<>out; dd if=/dev/zero of=out oflag=nonblock 2>/dev/null";
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &format!("{fill}; exec \"$0\" \"$@\" >&3")]).arg(program());
+    let mut running = launch(shell, &directory, &format!("sweep . {ENDLESS}"), "");
+    running.wait_for_stop();
     while running.child.try_wait().unwrap().is_none() {
         let _ = kill(running.pid(), Signal::SIGINT);
         thread::sleep(Duration::from_millis(5));
@@ -86,7 +83,9 @@ fn the_second_signal_ends_it_at_once() {
 
 #[test]
 fn workers_die_with_their_parent() {
-    let (_directory, running) = hanging("", "");
+    let directory = scenarios(&[("s", "seeds = { hang = [5] }")]);
+    let mut running = sweep(&directory, ENDLESS);
+    running.wait_for("about to misbehave with seed 5");
     running.signal(Signal::SIGKILL);
     // It returns when they are gone.
     assert_eq!(running.end().status.signal(), Some(Signal::SIGKILL as i32));

@@ -64,7 +64,7 @@ fn a_run_that_dies_when_it_is_made_again_costs_its_trace_alone() {
 
 #[test]
 fn after_an_interruption_there_are_still_bundles() {
-    let directory = scenarios(&[("s", "seeds = { panic = [1], hang = [3] }")]);
+    let directory = scenarios(&[("s", "seeds = { panic = [1], stop = [3] }")]);
     let mut running = sweep(&directory, "--seeds 9 --json --jobs 1 --bundles bugs --timeout 1h");
     running.wait_for("about to misbehave with seed 3");
     running.signal(nix::sys::signal::Signal::SIGINT);

@@ -6,17 +6,12 @@ use std::process::Command;
 use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 use seedbed::program::Executable;
 
-use super::{Sweep, dst, launch, program, scenarios, sweep};
+use super::{dst, launch, program, scenarios, sweep, with_enough_time};
 
-/// Each of the 40 operations of a run computes for milliseconds.
-const SLOW: &str = "seeds = {}\nwork = 100_000_000";
-
-fn signal_workers(sweep: &Sweep, signal: Signal) {
-    sweep.workers.iter().for_each(|worker| kill(Pid::from_raw(*worker), signal).unwrap());
-}
+/// These runs never end, so no host is fast enough for them.
+const SLOW: &str = "seeds = { crawl = [0, 1, 2, 3, 4] }";
 
 #[test]
 fn a_run_that_is_still_making_progress_is_unknown() {
@@ -36,9 +31,9 @@ fn a_run_that_is_still_making_progress_is_unknown() {
 #[test]
 fn an_unknown_run_says_how_far_it_got_and_who_used_the_time() {
     let directory = scenarios(&[("s", SLOW), ("check", "seeds = { hang-check = [0] }")]);
-    let slow = dst(&directory, "replay s.toml 0 --timeout 30ms").end().expect(4).out;
+    let slow = dst(&directory, "replay s.toml 0 --timeout 200ms").end().expect(4).out;
     assert!(slow.contains("of virtual time, in the main phase") && slow.contains("% client-0"), "{slow}");
-    let check = dst(&directory, "replay check.toml 0 --timeout 1s").end().expect(4).out;
+    let check = dst(&directory, "replay check.toml 0 --timeout 200ms").end().expect(4).out;
     assert!(check.contains("it had reached 2.") && check.contains("% the checks"), "{check}");
 }
 
@@ -46,14 +41,33 @@ fn an_unknown_run_says_how_far_it_got_and_who_used_the_time() {
 fn an_unknown_run_names_the_nodes_of_an_endless_exchange() {
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../sim/tests/programs");
     let subject = Executable::cargo(workspace, "subject").prepare().unwrap();
-    let flags = "-w broadcast --node-count 2 --time-limit 3600 --rate 1 --seeds 1 --timeout 2s";
-    let line = format!("maelstrom test {flags} --bin {} -- maelstrom storm", subject.display());
-    let screen = dst(&scenarios(&[]), &line).end().expect(4).out;
-    let screen = Vec::from_iter(screen.split_whitespace()).join(" ");
-    for part in ["of virtual time, in the main phase", "% the simulator (", "node-0 -> node-1 (", "node-1 -> node-0 ("]
-    {
+    let flags = "-w broadcast --node-count 2 --time-limit 3600 --rate 1 --seeds 1";
+    let screen = with_enough_time(|limit| {
+        let line = format!("maelstrom test {flags} --timeout {limit} --bin {} -- maelstrom storm", subject.display());
+        let screen = dst(&scenarios(&[]), &line).end().expect(4).out;
+        let screen = Vec::from_iter(screen.split_whitespace()).join(" ");
+        // The exchange begins with the first broadcast.
+        screen.contains("node-1 -> node-0 (").then_some(screen)
+    });
+    // Who gets which share of the CPU time depends on where the few samples fall.
+    for part in ["of virtual time, in the main phase", "CPU time: ", "node-0 -> node-1 ("] {
         assert!(screen.contains(part), "expected `{part}` in: {screen}");
     }
+}
+
+/// The program executes a few instructions for each megabyte that the simulator generates.
+#[test]
+fn an_unknown_run_names_the_system_call_that_used_the_time() {
+    let directory = tempfile::tempdir().unwrap();
+    let source =
+        "#include <sys/random.h>\nchar bytes[4 << 20]; int main() { for (;;) getrandom(bytes, sizeof bytes, 0); }";
+    fs::write(directory.path().join("draws.c"), source).unwrap();
+    assert!(Command::new("cc").args(["draws.c", "-o", "draws"]).current_dir(&directory).status().unwrap().success());
+    let screen = with_enough_time(|limit| {
+        let screen = dst(&directory, &format!("test --seeds 1 --timeout {limit} -- ./draws")).end().expect(4).out;
+        screen.contains("% in getrandom").then_some(screen)
+    });
+    assert!(screen.contains("% the simulator ("), "{screen}");
 }
 
 #[test]
@@ -77,7 +91,7 @@ fn no_command_takes_a_slow_run_for_a_bug() {
 #[test]
 fn a_hang_that_does_not_repeat_is_unknown() {
     let directory = scenarios(&[("s", "seeds = { hang-later = [1] }")]);
-    let summary = sweep(&directory, "--seeds 2 --jobs 1 --json --timeout 1s").end().expect(4).summary();
+    let summary = sweep(&directory, "--seeds 2 --jobs 1 --json --timeout 200ms").end().expect(4).summary();
     assert_eq!(
         (&summary["verdict"], &summary["failed"], &summary["unknown"]),
         (&"unknown".into(), &0.into(), &1.into())
@@ -87,22 +101,18 @@ fn a_hang_that_does_not_repeat_is_unknown() {
 /// A worker that is stopped gets as little CPU time as one on a very busy host.
 #[test]
 fn time_without_a_processor_does_not_count() {
-    let directory = scenarios(&[("s", "seeds = { slow = [0] }")]);
-    let mut running = sweep(&directory, "--seeds 1 --timeout 10s");
-    running.wait_for("about to misbehave");
-    signal_workers(&running, Signal::SIGSTOP);
-    std::thread::sleep(Duration::from_secs(11));
-    signal_workers(&running, Signal::SIGCONT);
+    let directory = scenarios(&[("s", "seeds = { stop-midway = [0] }")]);
+    let mut running = sweep(&directory, "--seeds 1 --timeout 3s");
+    let worker = running.wait_for_stop();
+    std::thread::sleep(Duration::from_secs(4));
+    kill(worker, Signal::SIGCONT).unwrap();
     running.end().expect(0);
 }
 
 #[test]
 fn a_worker_that_stays_blocked_is_a_failure_of_the_harness() {
-    let directory = scenarios(&[("s", "seeds = { hang = [0] }")]);
-    let mut running = sweep(&directory, "--seeds 2 --jobs 1 --json --timeout 6s");
-    running.wait_for("about to misbehave");
-    signal_workers(&running, Signal::SIGSTOP);
-    let summary = running.end().expect(3).summary();
+    let directory = scenarios(&[("s", "seeds = { stop = [0] }")]);
+    let summary = sweep(&directory, "--seeds 2 --jobs 1 --json --timeout 6s").end().expect(3).summary();
     assert_eq!(
         (&summary["passed"], &summary["failed"], &summary["nondeterministic"]),
         (&1.into(), &0.into(), &0.into())

@@ -46,6 +46,7 @@ use std::io::{BufRead, BufReader, Read};
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{self, Receiver};
+use std::sync::{Arc, Once};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -113,8 +114,27 @@ fn example(name: &str) -> PathBuf {
     program
 }
 
+/// Gives the children of this process the default actions of the signals that the tests send or provoke.
+///
+/// A child inherits an ignored signal, as from nohup(1) or a shell's `&`, but not a handler. So each signal that this
+/// process ignores gets a handler without an effect.
+fn reset_signals_of_children() {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| {
+        let status = fs::read_to_string("/proc/self/status").unwrap();
+        let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap();
+        let ignored = u64::from_str_radix(mask.trim(), 16).unwrap();
+        for signal in [Signal::SIGHUP, Signal::SIGINT, Signal::SIGQUIT, Signal::SIGTERM, Signal::SIGXCPU] {
+            if ignored >> (signal as i32 - 1) & 1 == 1 {
+                signal_hook::flag::register(signal as i32, Arc::default()).unwrap();
+            }
+        }
+    });
+}
+
 /// Starts the program of `command` with these arguments after those that it has.
 fn launch(mut command: Command, directory: &TempDir, line: &str, workers: &str) -> Sweep {
+    reset_signals_of_children();
     let mut child = command
         .args(line.split_whitespace())
         .current_dir(directory.path())
@@ -134,6 +154,15 @@ fn launch(mut command: Command, directory: &TempDir, line: &str, workers: &str) 
     Sweep { child, out, err, said: Vec::new(), workers: BTreeSet::new() }
 }
 
+/// Calls `attempt` with longer and longer values for `--timeout`, until it returns a value.
+///
+/// A test of a hang takes as long as its limit, so the limit should be short. But a program must get to its hang within
+/// the limit, and how long that takes depends on the host.
+#[track_caller]
+fn with_enough_time<T>(attempt: impl FnMut(&str) -> Option<T>) -> T {
+    ["200ms", "1s", "5s", "25s"].into_iter().find_map(attempt).expect("no limit was long enough")
+}
+
 impl Sweep {
     fn pid(&self) -> Pid {
         Pid::from_raw(self.child.id() as i32)
@@ -151,6 +180,18 @@ impl Sweep {
         }
         self.workers = children(self.pid().as_raw());
         assert!(!self.workers.is_empty());
+    }
+
+    /// Waits until a run has stopped its worker, and returns that process.
+    fn wait_for_stop(&mut self) -> Pid {
+        loop {
+            assert!(is_alive(self.pid().as_raw()), "no worker has stopped: {:?}", Vec::from_iter(self.err.iter()));
+            self.workers = children(self.pid().as_raw());
+            if let Some(worker) = self.workers.iter().find(|worker| state(**worker) == Some('T')) {
+                return Pid::from_raw(*worker);
+            }
+            thread::sleep(Duration::from_millis(5));
+        }
     }
 
     fn signal(&self, signal: Signal) {
@@ -177,6 +218,11 @@ impl Ended {
         self
     }
 
+    /// `None` if the command was inconclusive, as it is if a run reaches a limit.
+    fn if_conclusive(self) -> Option<Ended> {
+        (self.status.code() != Some(4)).then_some(self)
+    }
+
     /// The lines of stdout as JSON: every one of them is.
     fn json(&self) -> Vec<Value> {
         self.out.lines().map(|line| serde_json::from_str(line).expect(line)).collect()
@@ -189,20 +235,19 @@ impl Ended {
     }
 }
 
-/// The processes that a process has started.
+/// The processes that a process has started, according to proc_tid_children(5).
 fn children(parent: i32) -> BTreeSet<i32> {
-    let pids = fs::read_dir("/proc").unwrap().filter_map(|entry| entry.unwrap().file_name().to_str()?.parse().ok());
-    pids.filter(|pid| stat(*pid).is_some_and(|(_, of)| of == parent)).collect()
+    let threads = fs::read_dir(format!("/proc/{parent}/task")).into_iter().flatten().flatten();
+    let lists: String = threads.filter_map(|thread| fs::read_to_string(thread.path().join("children")).ok()).collect();
+    lists.split_whitespace().map(|pid| pid.parse().unwrap()).collect()
 }
 
 /// Whether a process is there and no zombie.
 fn is_alive(pid: i32) -> bool {
-    stat(pid).is_some_and(|(state, _)| state != 'Z')
+    state(pid).is_some_and(|state| state != 'Z')
 }
 
-/// A process's state and its parent.
-fn stat(pid: i32) -> Option<(char, i32)> {
-    let text = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    let mut fields = text.rsplit_once(") ")?.1.split(' ');
-    Some((fields.next()?.chars().next()?, fields.next()?.parse().ok()?))
+/// The state of a process, according to proc_pid_stat(5).
+fn state(pid: i32) -> Option<char> {
+    fs::read_to_string(format!("/proc/{pid}/stat")).ok()?.rsplit_once(") ")?.1.chars().next()
 }

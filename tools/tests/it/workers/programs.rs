@@ -8,7 +8,7 @@ use std::process::Command;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{Ended, example, launch};
+use super::{Ended, example, launch, with_enough_time};
 use crate::browser::Browser;
 
 const SOURCE: &str = include_str!("../../program/ticker.rs");
@@ -70,6 +70,11 @@ impl Project {
 
     fn dst(&self, line: &str) -> Ended {
         self.run(Command::new(example("ticking")), line)
+    }
+
+    /// Runs a command with a `--timeout` within which the program gets to its hang.
+    fn dst_until_hang(&self, line: &str) -> Ended {
+        with_enough_time(|limit| self.dst(&format!("{line} --timeout {limit}")).if_conclusive())
     }
 
     /// Sweeps the failing scenario, and returns its bundle.
@@ -243,11 +248,11 @@ fn the_error_for_an_omitted_system_says_how_to_build_it() {
 #[test]
 fn a_loop_that_never_yields_is_named_by_its_place() {
     let project = Project::new();
-    let summary = project.dst("sweep spin.toml --seeds 1 --timeout 2s --json").expect(1).summary();
+    let summary = project.dst_until_hang("sweep spin.toml --seeds 1 --json").expect(1).summary();
     let failure = &summary["failures"][0];
     assert_eq!(failure["signature"], "process:hang");
     assert!(failure["explanation"].as_str().unwrap().contains(&place("loop { rounds")), "{failure}");
-    let traced = project.dst("replay spin.toml 1 --timeout 2s --trace").expect(1).prints("stdout: hello");
+    let traced = project.dst_until_hang("replay spin.toml 1 --trace").expect(1).prints("stdout: hello");
     assert_eq!(traced.times_said(BUILDING), 1);
 }
 
@@ -366,9 +371,9 @@ fn a_frozen_run_kills_the_same_process_and_a_fault_without_a_victim_is_skipped()
 
 #[test]
 fn the_limits_of_a_run_hold_for_child_processes() {
-    let sweep = |mib, limit| Project::with_forks(mib).dst(&format!("sweep forks.toml --seeds 1 {limit}"));
-    sweep(1, "--timeout 1s --json").expect(1).prints("process:hang").prints("forks.c:11");
-    sweep(200, "--memory 300MiB --json").prints("unknown:out-of-memory");
+    let sweep = "sweep forks.toml --seeds 1 --json";
+    Project::with_forks(1).dst_until_hang(sweep).expect(1).prints("process:hang").prints("forks.c:11");
+    Project::with_forks(200).dst(&format!("{sweep} --memory 300MiB")).prints("unknown:out-of-memory");
 }
 
 #[test]

@@ -5,7 +5,8 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use super::test::{assert_has, command, failed_run, run};
+use super::test::{command, failed_run, find_failure, run};
+use crate::dst::assert_has;
 
 const GUIDE: &str = include_str!("../../../book/guides/races.md");
 
@@ -23,7 +24,7 @@ fn a_race_shrinks_to_the_one_preemption_that_it_needs() {
     let directory = tempfile::tempdir().unwrap();
     let dst = |line: &str, code| run(command(line).current_dir(&directory), code);
     build(&directory, source());
-    let printed = dst("test --seeds 100 -- ./race", 1);
+    let printed = find_failure(directory.path(), "-- ./race", "FAILED", 100);
     let (scenario, seed) = failed_run(&printed);
     dst(&format!("shrink {scenario} {seed} -o small.toml"), 0);
     let small = fs::read_to_string(directory.path().join("small.toml")).unwrap();

@@ -7,18 +7,30 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{dst, scenarios};
+use super::{Sweep, dst, scenarios, start};
 
-const SWEEP: &str = "sweep . --seeds 300";
+const SWEEP: &str = "sweep . --seeds 40";
 
-/// Two scenarios. The bug of an early seed tells that the sweep is under way.
+/// Two scenarios, with a bug before and after the seed at which a first attempt stops.
 fn directory() -> TempDir {
-    scenarios(&[("a", "seeds = { panic = [7, 290] }"), ("b", "seeds = {}")])
+    scenarios(&[("a", "seeds = { panic = [7, 35], stop = [20] }"), ("b", "seeds = {}")])
+}
+
+/// An attempt that has found the first bug, and cannot reach the second one.
+fn stopped_attempt(directory: &TempDir, line: &str) -> Sweep {
+    let mut attempt = dst(directory, line);
+    attempt.wait_for("found panic");
+    attempt
+}
+
+/// An attempt that does not stop.
+fn attempt(directory: &TempDir, line: &str) -> Sweep {
+    start(directory, line, "restless")
 }
 
 /// The summary without what depends on the host, or on a results directory.
 fn lasting(directory: &TempDir, line: &str) -> Value {
-    let mut summary = dst(directory, &format!("{line} --json")).end().expect(1).summary();
+    let mut summary = attempt(directory, &format!("{line} --json")).end().expect(1).summary();
     for field in ["wall_seconds", "cpu_seconds", "jobs"] {
         summary[field].take();
     }
@@ -36,21 +48,13 @@ fn a_sweep_that_was_cut_resumes() {
     let whole = lasting(&directory(), SWEEP);
     for signal in [Signal::SIGKILL, Signal::SIGTERM] {
         let directory = directory();
-        let mut first = dst(&directory, &format!("{SWEEP} --jobs 2 --results results"));
-        first.wait_for("found panic");
+        let first = stopped_attempt(&directory, &format!("{SWEEP} --jobs 2 --results results"));
         first.signal(signal);
         first.end();
         let partial = lasting(&directory, "merge results");
         assert_eq!(partial["failures"][0]["seed"], 7);
-        let second = dst(&directory, &format!("{SWEEP} --results results --json")).end().expect(1);
-        // The signal may have come too late, on a busy host.
-        if partial["complete"] == false {
-            assert!(
-                second.err.concat().contains(&format!("resuming after {} runs", partial["runs"])),
-                "{:?}",
-                second.err
-            );
-        }
+        let second = attempt(&directory, &format!("{SWEEP} --results results --json")).end().expect(1);
+        assert!(second.err.concat().contains(&format!("resuming after {} runs", partial["runs"])), "{:?}", second.err);
         assert!(second.json().iter().all(|line| line["seed"] != 7), "a saved run is not made again");
         assert_eq!(lasting(&directory, "merge results"), whole);
     }
@@ -58,7 +62,7 @@ fn a_sweep_that_was_cut_resumes() {
 
 #[test]
 fn runs_after_an_unfinished_one_are_not_saved() {
-    let directory = scenarios(&[("a", "seeds = { hang = [2] }")]);
+    let directory = scenarios(&[("a", "seeds = { stop = [2] }")]);
     let mut first = dst(&directory, "sweep . --seeds 100 --jobs 3 --results results");
     first.wait_for("waiting for ./a.toml seed 2");
     first.signal(Signal::SIGTERM);
@@ -70,10 +74,9 @@ fn runs_after_an_unfinished_one_are_not_saved() {
 fn two_attempts_at_once_do_no_harm() {
     let directory = directory();
     let line = format!("{SWEEP} --jobs 1 --results results");
-    let mut slow = dst(&directory, &line);
-    slow.wait_for("found panic");
+    let slow = stopped_attempt(&directory, &line);
     slow.signal(Signal::SIGSTOP);
-    dst(&directory, &line).end().expect(1);
+    attempt(&directory, &line).end().expect(1);
     let done = fs::read(file(&directory, "1.done")).unwrap();
     slow.signal(Signal::SIGTERM);
     slow.signal(Signal::SIGCONT);

@@ -3,7 +3,8 @@
 use std::fs;
 use std::process::Command;
 
-use super::test::{assert_has, command, run};
+use super::test::{run, run_until_hang};
+use crate::dst::assert_has;
 
 const SCENARIO: &str = r#"
 [system]
@@ -18,7 +19,7 @@ fn a_server_that_hangs_in_every_start_is_an_error_and_not_a_bug() {
     fs::write(directory.path().join("server.c"), "int main(void) { for (volatile long n = 0;; n++); }").unwrap();
     fs::write(directory.path().join("hangs.toml"), SCENARIO).unwrap();
     run(Command::new("cc").args(["server.c", "-o", "server"]).current_dir(&directory), 0);
-    let printed = run(command("sweep hangs.toml --seeds 3 --timeout 1s").current_dir(&directory), 2);
+    let printed = run_until_hang(&directory, "sweep hangs.toml --seeds 3", 2);
     assert_has(&printed, &["the server did not start", "does not return to the simulator"]);
     assert!(!printed.contains("distinct bug"), "{printed}");
 }

@@ -1,6 +1,5 @@
 //! `dst test`, on the package `tests/suite`.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
@@ -10,7 +9,8 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use super::{example, is_alive};
+use super::{is_alive, program, reset_signals_of_children, with_enough_time};
+use crate::dst::assert_has;
 
 const SUITE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/suite");
 
@@ -21,7 +21,8 @@ fn dst(line: &str, code: i32) -> String {
 }
 
 pub(super) fn command(line: &str) -> Command {
-    let mut command = Command::new(example("misbehaving"));
+    reset_signals_of_children();
+    let mut command = Command::new(program());
     command.args(line.split(' ')).current_dir(SUITE).env("SECRET", "1");
     command.env_remove("RUSTFLAGS").env_remove("CARGO_TARGET_DIR").env_remove("TOKEN");
     command
@@ -29,22 +30,33 @@ pub(super) fn command(line: &str) -> Command {
 
 #[track_caller]
 pub(super) fn run(command: &mut Command, code: i32) -> String {
-    let output = command.output().unwrap();
-    let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert_eq!(output.status.code(), Some(code), "{command:?}\n{printed}");
+    let (found, printed) = outcome(command);
+    assert_eq!(found, Some(code), "{command:?}\n{printed}");
     printed
 }
 
+/// The exit code of a command, and all that it has printed.
+fn outcome(command: &mut Command) -> (Option<i32>, String) {
+    let output = command.output().unwrap();
+    (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+/// As [`run`] in a directory, with a `--timeout` that is long enough for a conclusive result.
 #[track_caller]
-pub(super) fn assert_has(text: &str, parts: &[&str]) {
-    parts.iter().for_each(|part| assert!(text.contains(part), "expected `{part}` in:\n{text}"));
+pub(super) fn run_until_hang(directory: impl AsRef<Path>, line: &str, code: i32) -> String {
+    let (found, printed) = with_enough_time(|limit| {
+        let (found, printed) = outcome(command(&format!("{line} --timeout {limit}")).current_dir(&directory));
+        (found != Some(4) && !printed.contains("still making progress")).then_some((found, printed))
+    });
+    assert_eq!(found, Some(code), "{line}\n{printed}");
+    printed
 }
 
 #[test]
 fn good_tests_pass_in_virtual_time_and_change_only_copies() {
-    let printed = dst("test good --seeds 6 -- --nocapture", 0);
+    let printed = dst("test good --seeds 2 -- --nocapture", 0);
     let result = "test result: ok. 6 passed; 0 failed; 1 ignored; 0 skipped; ";
-    assert_has(&printed, &["running 7 tests", "slept for 10 minutes\ntest good::sleeps ... ok", result, "(36 runs, "]);
+    assert_has(&printed, &["running 7 tests", "slept for 10 minutes\ntest good::sleeps ... ok", result, "(12 runs, "]);
     assert_has(&printed, &["doctests were not run", "`harness = false`"]);
     assert!(fs::exists(format!("{SUITE}/data/greeting")).unwrap() && !fs::exists(format!("{SUITE}/moved")).unwrap());
 }
@@ -97,19 +109,32 @@ fn each_way_to_fail_is_a_failure_and_the_others_go_on() {
 
 #[test]
 fn a_loop_that_never_yields_costs_one_run() {
-    assert_has(&dst("test spins --timeout 200ms --jobs 1", 1), &["slow::spins ... FAILED, 1 of 1 seed"]);
+    assert_has(&run_until_hang(SUITE, "test spins --jobs 1", 1), &["slow::spins ... FAILED, 1 of 1 seed"]);
 }
 
 #[test]
 fn a_loop_that_counts_while_it_waits_gets_a_breakpoint() {
-    assert_has(&dst("test tallies_while_it_waits --timeout 3s --seeds 2 --jobs 1", 0), &["1 passed"]);
+    assert_has(&run_until_hang(SUITE, "test tallies_while_it_waits --seeds 2 --jobs 1", 0), &["1 passed"]);
 }
 
 #[test]
 fn a_test_that_is_only_slow_has_not_failed() {
-    let printed = dst("test works_for_long --timeout 200ms --jobs 1", 4);
+    let printed = with_enough_time(|limit| {
+        let printed = dst(&format!("test works_for_long --timeout {limit} --jobs 1"), 4);
+        // Loading the executable is a single step.
+        (!printed.contains("on one step")).then_some(printed)
+    });
     assert_has(&printed, &["... UNKNOWN, seed 0: the run was still making progress", "0 failed; 1 unknown"]);
     assert_has(&printed, &["it had reached ", "CPU time: "]);
+}
+
+/// Finds a seed with which `dst test` fails and prints a text, and returns all that it has printed.
+pub(super) fn find_failure(directory: &Path, arguments: &str, text: &str, within: u64) -> String {
+    seeds::find(text, within, |seed| {
+        let line = format!("test --seeds {seed}..{} {arguments}", seed + 1);
+        let (code, printed) = outcome(command(&line).current_dir(directory));
+        (code == Some(1) && printed.contains(text)).then_some(printed)
+    })
 }
 
 /// The replay line of the one failure in this output: a scenario and a seed.
@@ -254,11 +279,18 @@ fn a_single_seed_cannot_excuse_a_failure() {
     let script =
         "cat /proc/self/sched; [ $(uname -n) != test-0 ] || [ $(od -An -N1 -tu1 /dev/urandom) -lt 128 ] || sleep 1d";
     fs::write(directory.path().join("hangs.sh"), script).unwrap();
-    let code = |seed: u64| {
+    let verdict = |seed: u64| {
         let line = format!("test --seeds {seed}..{} -- sh hangs.sh", seed + 1);
-        command(&line).current_dir(&directory).output().unwrap().status.code().unwrap()
+        match command(&line).current_dir(&directory).output().unwrap().status.code() {
+            Some(0) => "passes",
+            Some(1) => "fails",
+            code => panic!("seed {seed}: {code:?}"),
+        }
     };
-    assert_eq!(BTreeSet::from_iter((0..8).map(code)), [0, 1].into());
+    seeds::reach(&["passes", "fails"], 8, |seed| [verdict(seed)]);
+    for seed in seeds::sample(0, 8) {
+        verdict(seed);
+    }
 }
 
 #[test]

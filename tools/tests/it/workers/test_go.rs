@@ -5,7 +5,8 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use super::test::{assert_has, command, failed_run, run, run_block_of_guide};
+use super::test::{command, failed_run, run, run_block_of_guide};
+use crate::dst::assert_has;
 
 /// A copy of the module, which a test may change.
 struct Module(TempDir);

@@ -2,24 +2,22 @@
 
 use super::{scenarios, sweep};
 
+/// The unit tests of the schedule show that the shares are even.
 #[test]
 fn limited_time_is_shared_and_not_the_runs() {
-    let directory = scenarios(&[("fast", "seeds = {}"), ("slow", "seeds = {}\nwork = 3_000_000")]);
-    let summary = sweep(&directory, "--for 4s --json --jobs 2").end().expect(0).summary();
-    let row = |n: usize, field: &str| summary["scenarios"][n][field].as_f64().unwrap();
-    let (fast, slow) = (row(0, "run_seconds"), row(1, "run_seconds"));
-    // Taken in turn, the slow one would have nearly all of it. On a busy host the last runs may be long ones.
-    assert!(fast.min(slow) >= (fast + slow) / 4.0, "{summary}");
-    assert!(row(0, "runs") > row(1, "runs"), "{summary}");
+    // One slow run computes for longer than all the fast ones together.
+    let directory = scenarios(&[("fast", "seeds = { panic = [20] }"), ("slow", "seeds = {}\nwork = 10_000_000")]);
+    let summary = sweep(&directory, "--for 1h --fail-fast --json --jobs 1").end().expect(1).summary();
+    let runs = |row: usize| summary["scenarios"][row]["runs"].as_u64().unwrap();
+    // Taken in turn, the slow one would have 20 runs.
+    assert!(runs(0) == 21 && (1..20).contains(&runs(1)), "{summary}");
 }
 
 #[test]
 fn the_cpu_time_of_workers_counts() {
-    let directory = scenarios(&[("s", "seeds = {}\nwork = 3_000_000")]);
-    let summary = sweep(&directory, "--seeds 4 --json").end().expect(0).summary();
-    let cpu = summary["cpu_seconds"].as_f64().unwrap();
-    let run = summary["scenarios"][0]["run_seconds"].as_f64().unwrap();
-    assert!(cpu > 0.0 && run > 0.0, "{summary}");
-    // A run is nothing but CPU time, and may have had to wait for a core.
-    assert!(cpu > run / 50.0, "{summary}");
+    let directory = scenarios(&[("s", "seeds = { crawl = [0] }")]);
+    let summary = sweep(&directory, "--seeds 1 --timeout 300ms --json").end().expect(4).summary();
+    for seconds in [&summary["cpu_seconds"], &summary["scenarios"][0]["run_seconds"]] {
+        assert!(seconds.as_f64().unwrap() >= 0.25, "{summary}");
+    }
 }

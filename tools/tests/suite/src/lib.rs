@@ -261,7 +261,10 @@ mod slow {
 
     #[test]
     fn works_for_long() {
+        // Each round takes a millisecond or so. With short rounds, a fast host would make so many within the time
+        // limit that the main thread seemed to be deadlocked.
         for _ in 0..100_000_000 {
+            std::hint::black_box(vec![1_u8; 64 << 10].iter().map(|byte| u64::from(*byte)).sum::<u64>());
             std::thread::sleep(std::time::Duration::from_nanos(1));
         }
     }

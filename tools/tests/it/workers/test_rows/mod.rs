@@ -48,23 +48,45 @@ fn write(directory: &Path, file: &str, text: &str) {
     fs::write(path, text).unwrap();
 }
 
-/// Runs `dst test` with twelve seeds for each row, and fails with all that are wrong. `selection` are its further
-/// arguments, in which `ROW` stands for the name.
+/// Runs `dst test` for each row, and fails with all that are wrong. `selection` are its further arguments, in which
+/// `ROW` stands for the name.
 fn check(directory: &Path, rows: &[Defect], selection: &str) {
+    check_groups(directory, rows.chunks(1), selection);
+}
+
+/// The same with one command for each group of rows. The rows of a larger group must all pass, or all fail.
+fn check_groups<'a>(directory: &Path, groups: impl Iterator<Item = &'a [Defect]>, selection: &str) {
     let mut wrong = Vec::new();
-    for (name, status, _) in rows {
-        let line = format!("test --seeds 12 --jobs 1 --virtual-timeout 10m {}", selection.replace("ROW", name));
+    for rows in groups {
+        let names = Vec::from_iter(rows.iter().map(|(name, ..)| *name)).join(" ");
+        // A defect may show with only one seed in three.
+        let seeds = if rows[0].1 == Status::Passes { seeds::sample(2, 12) } else { 0..12 };
+        let line =
+            format!("test --seeds {seeds:?} --jobs 1 --virtual-timeout 10m {}", selection.replace("ROW", &names));
         let output = command(&line).current_dir(directory).output().unwrap();
         let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        let (code, text) = match *status {
-            Status::Passes => (0, "1 passed"),
-            Status::Fails(text) => (1, text),
-            Status::NotRun => (2, "expected a test to run"),
-            Status::Unknown(text) => (4, text),
-        };
-        if output.status.code() != Some(code) || !printed.contains(text) {
-            wrong.push(format!("==== {name}: expected {status:?}, found {}\n{printed}", output.status));
+        let all_passed = format!("{} passed", rows.len());
+        for (name, status, _) in rows {
+            let (code, text) = match *status {
+                Status::Passes => (0, &*all_passed),
+                Status::Fails(text) => (1, text),
+                Status::NotRun => (2, "expected a test to run"),
+                Status::Unknown(text) => (4, text),
+            };
+            let own = if code == 1 && rows.len() > 1 { failure_of(name, &printed) } else { printed.clone() };
+            if output.status.code() != Some(code) || !own.contains(text) {
+                wrong.push(format!("==== {name}: expected {status:?}, found {}\n{own}", output.status));
+            }
         }
     }
-    assert!(wrong.is_empty(), "{} of {} rows are wrong:\n{}", wrong.len(), rows.len(), wrong.join("\n"));
+    assert!(wrong.is_empty(), "{} rows are wrong:\n{}", wrong.len(), wrong.join("\n"));
+}
+
+/// The result line and the report of one test in the output for a Rust package, or nothing if it has not failed.
+fn failure_of(name: &str, printed: &str) -> String {
+    let line = printed.lines().find(|line| line.starts_with(&format!("test {name} ... FAILED")));
+    let (Some(line), Some((_, rest))) = (line, printed.split_once(&format!("\n---- {name} stdout ----\n"))) else {
+        return String::new();
+    };
+    format!("{line}\n{}", rest.split("; to repeat this one:").next().unwrap())
 }

@@ -2,7 +2,7 @@
 //! inner attributes, such as `#![should_panic]`, each on a line of its own.
 
 use super::Status::*;
-use super::{Defect, Oddity, check, rows, write};
+use super::{Defect, Oddity, check_groups, rows, write};
 
 const PRELUDE: &str = r#"
 #![cfg(test)]
@@ -124,7 +124,7 @@ const ODDITIES: &[Oddity] = &[
 
 #[test]
 fn no_defect_passes_and_every_oddity_does() {
-    let (package, rows) = (tempfile::tempdir().unwrap(), rows(DEFECTS, ODDITIES));
+    let (package, mut rows) = (tempfile::tempdir().unwrap(), rows(DEFECTS, ODDITIES));
     let mut source = PRELUDE.to_owned();
     for (name, _, code) in &rows {
         let (attributes, body): (Vec<_>, Vec<_>) = code.lines().partition(|line| line.trim().starts_with("#!["));
@@ -134,5 +134,8 @@ fn no_defect_passes_and_every_oddity_does() {
     write(package.path(), "src/lib.rs", &source);
     let manifest = "package = { name = 'rows', edition = '2024' }\nprofile.dev.debug = false\n[workspace]\n";
     write(package.path(), "Cargo.toml", manifest);
-    check(package.path(), &rows, "--lib ROW -- --exact");
+    // Each command asks Cargo for the executable, which takes longer than the runs of a row.
+    rows.sort_by_key(|(_, status, _)| matches!(status, Fails(_)));
+    let groups = rows.chunk_by(|one, next| matches!((one.1, next.1), (Passes, Passes) | (Fails(_), Fails(_))));
+    check_groups(package.path(), groups, "--lib ROW -- --exact");
 }
