@@ -3,7 +3,7 @@
 //! | block | test |
 //! |---|---|
 //! | `console` | each `$` command is run as it is, and prints the shown lines in order; it fails if they say `FAIL` |
-//! | a `gdb` command in it | is run only by an ignored test |
+//! | a command in it that runs `gdb` or a large scenario | is run only by an ignored test |
 //! | the same, on the page of the course | is run only by an ignored test, in a copy of the example in Go |
 //! | `toml`, `c` | is written to the file that its first line names, for later commands |
 //! | `console installed`, and a file such as `go installed` | the same, but only by an ignored test, in an empty directory |
@@ -70,14 +70,25 @@ fn the_blocks_of_an_installed_dst_are_real() {
 #[test]
 #[ignore = "needs gdb: .ci/run gdb"]
 fn gdb_prints_what_the_book_shows() {
-    let mut sessions = 0;
+    check_commands(|command| command.starts_with(GDB));
+}
+
+#[test]
+#[ignore = "a run takes seconds: .ci/run scenarios"]
+fn large_scenarios_print_what_the_book_shows() {
+    check_commands(|command| command.contains(LARGE));
+}
+
+/// Checks the selected commands of all pages, each in a directory of its own.
+fn check_commands(is_selected: fn(&str) -> bool) {
+    let mut commands = 0;
     for text in pages().iter().map(|page| fs::read_to_string(page).unwrap()) {
-        for (command, shown) in text.split("```").flat_map(steps).filter(|(command, _)| command.starts_with(GDB)) {
+        for (command, shown) in text.split("```").flat_map(steps).filter(|(command, _)| is_selected(command)) {
             Shell::in_a_clone(scratch().path()).check(command, shown);
-            sessions += 1;
+            commands += 1;
         }
     }
-    assert!(sessions > 0);
+    assert!(commands > 0);
 }
 
 #[test]
@@ -105,6 +116,7 @@ fn the_blocks_of_the_course_are_real() {
 const COURSE: &str = "tools/book/guides/course.md";
 const INSTALLED: &str = " installed";
 const GDB: &str = "gdb ";
+const LARGE: &str = "scenarios/large/";
 
 /// The kind and the body of each code block of a page.
 fn blocks(text: &str) -> impl Iterator<Item = (&str, &str)> {
@@ -194,7 +206,7 @@ impl Shell {
 
     /// Returns the number of commands.
     fn check_block(&mut self, body: &str) -> usize {
-        let commands = steps(body).filter(|(command, _)| !command.starts_with(GDB));
+        let commands = steps(body).filter(|(command, _)| !command.starts_with(GDB) && !command.contains(LARGE));
         commands.map(|(command, shown)| self.check(command, shown)).count()
     }
 

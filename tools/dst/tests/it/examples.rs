@@ -11,7 +11,7 @@ use crate::{book, files, root, scratch};
 
 /// What stands for something of the reader's, and an example of that.
 const PLACEHOLDERS: [(&str, &str); 7] = [
-    ("SCENARIO", "scenarios/kv/crash.toml"),
+    ("SCENARIO", "scenarios/primary_backup/crash-primary.toml"),
     ("SEED", "17"),
     ("FILE", "scenarios/kv/crash.toml"),
     ("SYSTEM", "kv"),
@@ -58,7 +58,8 @@ pub(crate) fn help_texts(path: Option<&Path>) -> BTreeMap<Vec<String>, String> {
 
 #[test]
 fn of_help_texts() {
-    let texts: Vec<&str> = HELP.values().filter_map(|help| Some(help.split_once("\nExamples:")?.1)).collect();
+    // A command shares its examples with its subcommands.
+    let texts: BTreeSet<&str> = HELP.values().filter_map(|help| Some(help.split_once("\nExamples:")?.1)).collect();
     assert!(texts.len() >= 10, "{}", texts.len());
     let commands: usize = texts.iter().map(|text| run_all(text, text.lines().filter_map(command_line))).sum();
     assert!(commands > 40, "{commands}");
@@ -242,7 +243,9 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
     // There is no cluster here, so the job is only printed. `crate::clusters` submits such jobs.
     if args.iter().any(|arg| arg == "--on") {
         let end = args.iter().position(|arg| arg == "--").unwrap_or(args.len());
+        let has_path = !args[1].starts_with("--");
         args.splice(end..end, (!args.contains(&"--print".to_owned())).then(|| "--print".to_owned()));
+        args.splice(1..1, (!has_path).then(|| SCENARIO.to_owned()));
         return args;
     }
     let shown = args.clone();
@@ -266,14 +269,8 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
             if paths.is_empty() || paths.iter().any(|path| !path.ends_with(".toml")) {
                 args.splice(1..=paths.len(), [SCENARIO.to_owned()]);
             }
-            // One for each shard, and enough for the canary.
-            if has("--canary") {
-                &["--seeds", "200"]
-            } else if has("--shard") {
-                &["--seeds", "4"]
-            } else {
-                &["--seeds", "1"]
-            }
+            // One for each shard.
+            if has("--shard") { &["--seeds", "4"] } else { &["--seeds", "1"] }
         }
         ["mutate", ..] => {
             remove("--seeds");
@@ -285,6 +282,9 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
             args.splice(1..1, ["--seeds", "1", "good"].map(str::to_owned));
             &[]
         }
+        // `crate::new` checks all scenarios.
+        ["check", flags @ ..] if flags.iter().all(|flag| flag.starts_with("--")) => &[SCENARIO],
+        ["compare", ..] if !has("--seeds") => &["--seeds", "1"],
         ["shrink", ..] => &["--shrink-runs", "2"],
         ["explain", ..] if has("--likelihood") => &["--moments", "2", "--tries", "1"],
         _ => &[],

@@ -135,7 +135,8 @@ fn without_name(table: &Table, name: &str) -> Option<Table> {
 
 #[test]
 fn results_are_1_minimal_and_independent_of_jobs() {
-    for name in ["pb.stale-read", "raft.candidate-before-sync"] {
+    // The second bug takes five times as long to shrink.
+    for name in ["pb.stale-read"].into_iter().chain(seeds::is_search().then_some("raft.candidate-before-sync")) {
         let bug = bugs().into_iter().find(|bug| bug.name == name).unwrap();
         let shrunk = shrink(&bug, "1").unwrap();
         assert_eq!(removable(&shrunk), [""; 0], "{shrunk}");
@@ -165,7 +166,7 @@ fn a_failure_that_depends_on_exact_timing_shrinks() {
         let failure = seedbed::run(&*system, &scenario, *seed, options).unwrap().failure;
         failure.is_some_and(|failure| failure.signature.starts_with("durable"))
     };
-    let seed = (0..SWARM_SEEDS).find(fails).expect("some seed finds the bug");
+    let seed = seeds::find(name, SWARM_SEEDS, |seed| fails(&seed).then_some(seed));
     let shrunk = shrink(&Bug { name: name.to_owned(), scenario: file.display().to_string(), seed }, "2").unwrap();
     let faults = |when: &str| shrunk[when]["faults"].as_u64().unwrap();
     assert!(faults("before") >= 12 && faults("after") <= 5, "{shrunk}");

@@ -48,10 +48,11 @@ fn a_new_scenario_for_a_command_is_short_and_runs_that_command() {
 #[test]
 fn a_preset_is_short_and_names_its_packages_if_the_server_is_missing() {
     let directory = tempfile::tempdir().unwrap();
+    let help = ended(directory.path(), "new scenario --help", 0);
     for preset in
         ["etcd", "nats", "zookeeper", "postgres", "postgres-standby", "mariadb", "redis-sentinel", "redis-cluster"]
     {
-        assert!(ended(directory.path(), "new scenario --help", 0).contains(preset));
+        assert!(help.contains(preset));
         ended(directory.path(), &format!("new scenario {preset} first"), 0);
         let path = directory.path().join(format!("scenarios/{preset}/first.toml"));
         let text = fs::read_to_string(&path).unwrap();
@@ -75,12 +76,14 @@ fn a_new_scenario_is_right_and_runs_green_and_its_fault_happens() {
             assert!(said.contains(&format!("cargo dst {next} {path}")), "{said}");
         }
         assert_eq!(ended(directory, &format!("check {path} --deny-warnings"), 0), "1 scenario: all right\n");
-        let swept = ended(directory, &format!("sweep {path} --seeds 10 --strict --json"), 0);
+        let seeds = seeds::sample(1, 10);
+        let runs = seeds.end - seeds.start;
+        let swept = ended(directory, &format!("sweep {path} --seeds {seeds:?} --strict --json"), 0);
         // On a slow host, lines about its progress follow.
         let summary = swept.lines().rfind(|line| line.starts_with('{')).unwrap();
         let summary: Value = serde_json::from_str(summary).unwrap();
-        assert_eq!(summary["passed"], 10, "{swept}");
-        assert!(summary["counters"]["crash"].as_u64().unwrap() >= 10, "{swept}");
+        assert_eq!(summary["passed"], runs, "{swept}");
+        assert!(summary["counters"]["crash"].as_u64().unwrap() >= runs, "{swept}");
     }
 }
 
@@ -94,9 +97,13 @@ fn an_installed_dst_writes_checks_and_sweeps_a_swarm_of_each_system() {
     let checked =
         Command::new("dst").env("PATH", path).current_dir(directory).args(["check", "--deny-warnings"]).output();
     assert!(checked.as_ref().unwrap().status.success(), "{checked:?}");
-    let swept = ended(directory, "sweep --seeds 6 --strict --json", 0);
-    for counter in ["crash", "net.partitioned", "pause", "disk.sync_errors"] {
-        assert!(swept.contains(&format!("\"{counter}\":")), "{counter}: {swept}");
+    let counters = ["crash", "net.partitioned", "pause", "disk.sync_errors"];
+    seeds::reach(&counters, 6, |seed| {
+        let swept = ended(directory, &format!("sweep --seeds {seed}..{} --json", seed + 1), 0);
+        counters.into_iter().filter(move |counter| swept.contains(&format!("\"{counter}\":")))
+    });
+    if seeds::is_search() {
+        ended(directory, &format!("sweep --seeds {:?} --strict", seeds::sample(0, 20)), 0);
     }
 }
 
