@@ -51,7 +51,7 @@
 //! |---|---|
 //! | [`System`], [`Manifest`], [`Cluster`], [`system`] | roles, nodes, selectors and planted bugs |
 //! | [`Client`], [`history`], [`OpError`], [`Phase`] | workloads, and the history of their operations |
-//! | [`check`], [`models`], [`ensure!`] | invariants, checks of histories and of crash images |
+//! | [`check`], [`models`], [`ensure!`] | invariants, checks of histories and of crash states |
 //! | [`metric`] | consistency latency, recovery time, load balance |
 //! | [`#[seedbed::test]`](test), [`scenario_tests!`], [`testing`] | running functions and scenarios in `cargo test` |
 //! | [`simulate`], [`Simulation`], [`Sim`], [`fault`] | tests that control a simulation directly, without a scenario |

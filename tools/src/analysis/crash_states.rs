@@ -3,12 +3,12 @@
 use std::fmt;
 
 use seedbed::Counters;
-use seedbed::scenario::{IMAGE_POINTS, IMAGE_STATES, IMAGES_COMPLETE, IMAGES_CUT};
+use seedbed::scenario::{CRASH_POINTS, STATES_COMPLETE, STATES_CUT, STATES_ENUMERATED};
 use serde::Serialize;
 
 use crate::base::text::count;
 
-/// The sums of the runs whose scenarios have `states` in `[images]`.
+/// The sums of the runs whose scenarios have `enumerate` in `[crash_states]`.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(crate) struct CrashStates {
     opened: u64,
@@ -27,13 +27,13 @@ impl CrashStates {
     /// points. A run that ended its process has no counters, and so is not complete.
     pub(crate) fn of<'a>(all: impl IntoIterator<Item = (&'a Counters, u64)>) -> Option<CrashStates> {
         let mut sum = CrashStates::default();
-        for (counters, runs) in all.into_iter().filter(|(counters, _)| counters.contains_key(IMAGE_POINTS)) {
+        for (counters, runs) in all.into_iter().filter(|(counters, _)| counters.contains_key(CRASH_POINTS)) {
             let get = |name| counters.get(name).copied().unwrap_or(0);
-            sum.opened += get(IMAGE_STATES);
-            sum.points += get(IMAGE_POINTS);
+            sum.opened += get(STATES_ENUMERATED);
+            sum.points += get(CRASH_POINTS);
             sum.runs += runs;
-            sum.complete_runs += get(IMAGES_COMPLETE);
-            sum.cut_runs += get(IMAGES_CUT);
+            sum.complete_runs += get(STATES_COMPLETE);
+            sum.cut_runs += get(STATES_CUT);
         }
         (sum.runs > 0).then_some(CrashStates { complete: sum.complete_runs == sum.runs, ..sum })
     }
@@ -45,13 +45,15 @@ impl fmt::Display for CrashStates {
         write!(f, "crash states: {opened} opened at {}; ", count(points, "point"))?;
         match (runs, complete) {
             (1, true) => write!(f, "exhaustive"),
-            (1, false) if cut_runs > 0 => write!(f, "not exhaustive: there are more than `states` or the disk allows"),
+            (1, false) if cut_runs > 0 => {
+                write!(f, "not exhaustive: there are more than `enumerate` or the disk allows")
+            }
             (1, false) => write!(f, "not exhaustive: a failure ended the search"),
             (_, true) => write!(f, "exhaustive in each of {runs} runs"),
             _ if cut_runs == 0 => write!(f, "not exhaustive in {} of {runs} runs", runs - complete_runs),
             _ => write!(
                 f,
-                "not exhaustive in {} of {runs} runs, {cut_runs} had more than `states` or the disk allows",
+                "not exhaustive in {} of {runs} runs, {cut_runs} had more than `enumerate` or the disk allows",
                 runs - complete_runs
             ),
         }

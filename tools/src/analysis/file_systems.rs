@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use seedbed::fs::FileSystem;
-use seedbed::scenario::{IMAGE_STATES, IMAGES_COMPLETE};
+use seedbed::scenario::{STATES_COMPLETE, STATES_ENUMERATED};
 use seedbed::{Report, Reseed, Stamp, Stream};
 use serde::{Deserialize, Serialize};
 
@@ -51,7 +51,7 @@ impl Suspect {
             return None;
         }
         let first_loss_ns = report.first_loss_ns?;
-        let has_states = report.counters.get(IMAGE_STATES).is_some_and(|&states| states > 0);
+        let has_states = report.counters.get(STATES_ENUMERATED).is_some_and(|&states| states > 0);
         Some(Suspect { seed: report.seed, scenario, first_loss_ns, has_states })
     }
 }
@@ -251,7 +251,7 @@ impl Inquiry<'_> {
                     sums.failed += 1;
                     sums.replay.get_or_insert_with(|| self.replay_line(trial, model));
                 }
-                None => sums.complete += report.counters.get(IMAGES_COMPLETE).unwrap_or(&0),
+                None => sums.complete += report.counters.get(STATES_COMPLETE).unwrap_or(&0),
             }
             results += 1;
             if results % models.len() == 0 {

@@ -9,7 +9,7 @@ use seedbed::host::ReachedCode;
 use seedbed::metric::Metrics;
 use seedbed::probe::MissedProbe;
 use seedbed::scenario::Bounds;
-use seedbed::scenario::{DECLARED, IMAGES, IMAGES_COMPLETE, IMAGES_CUT, KNOWN};
+use seedbed::scenario::{DECLARED, KNOWN, STATES_COMPLETE, STATES_CUT, STATES_OPENED};
 use serde::Serialize;
 
 use super::code_coverage::ExecutableCoverage;
@@ -377,12 +377,12 @@ impl ScenarioRow {
         Fault::<()>::NAMES.iter().filter_map(|name| self.counters.get(*name)).sum()
     }
 
-    /// The number of runs that were to open crash images. A swarm does so only in some.
+    /// The number of runs that were to open crash states. A swarm does so only in some.
     fn runs_with_images(&self) -> u64 {
-        if self.expect.contains_key(IMAGES) {
+        if self.expect.contains_key(STATES_OPENED) {
             self.counts.runs
         } else {
-            [IMAGES_COMPLETE, IMAGES_CUT].iter().filter_map(|name| self.counters.get(*name)).sum()
+            [STATES_COMPLETE, STATES_CUT].iter().filter_map(|name| self.counters.get(*name)).sum()
         }
     }
 

@@ -34,7 +34,7 @@ impl Features {
         let is_possible = |kind: &&str| match *kind {
             "terminate" | "kill_process" | "preempt" | "restart_as" => has_programs,
             "action" => !description.actions.is_empty(),
-            // `[run] buggify` enables failpoints without this fault.
+            // `[run] failpoints` enables failpoints without this fault.
             "buggify" => false,
             _ => true,
         };

@@ -72,7 +72,7 @@ macro_rules! reachable {
 /// Declares a failpoint, as in `buggify!("name")`, and returns true when the failpoint fires.
 ///
 /// Use failpoints for legal but unusual behaviour, such as a short batch or a needless delay. If the scenario sets
-/// `buggify`, each failpoint is enabled in a quarter of the runs, and an enabled failpoint fires a quarter of the time.
+/// `failpoints`, each failpoint is enabled in a quarter of the runs, and an enabled failpoint fires a quarter of the time.
 /// Like all faults, failpoints are disabled when the run heals, so they may prevent progress until then. They must
 /// never violate safety.
 ///
@@ -82,7 +82,7 @@ macro_rules! reachable {
 #[macro_export]
 macro_rules! buggify {
     ($name:literal) => {
-        $crate::api::probe::buggify($crate::probe!(Buggify, $name))
+        $crate::api::probe::failpoint($crate::probe!(Failpoint, $name))
     };
 }
 
@@ -141,19 +141,19 @@ pub fn sometimes(site: &'static Probe, holds: bool) {
 
 #[doc(hidden)]
 #[inline]
-pub fn buggify(site: &'static Probe) -> bool {
+pub fn failpoint(site: &'static Probe) -> bool {
     world::try_with(|world| world.probes.is_on(site)) == Some(true) && fires(site)
 }
 
 fn fires(site: &'static Probe) -> bool {
     world::with(|world| {
         let node = world.kernel.current.node;
-        let fired = world.probes.draw_buggify(site, node);
+        let fired = world.probes.draw_failpoint(site, node);
         if fired && world.kernel.current.alive {
             world.probes.hit(site);
-            world.effects.buggified += 1;
-            world.kernel.hash(Tag::Buggify, u64::from(node.0), hash_bytes(site.name.as_bytes()));
-            world.record(node, Kind::Fault, |_| format!("buggify {}", site.name));
+            world.effects.failpoints_fired += 1;
+            world.kernel.hash(Tag::Failpoint, u64::from(node.0), hash_bytes(site.name.as_bytes()));
+            world.record(node, Kind::Fault, |_| format!("failpoint {}", site.name));
         }
         fired
     })

@@ -119,7 +119,7 @@ effects! {
     /// Threads that the key `stall` has suspended.
     threads_stalled => "cpu.threads_stalled",
     /// Failpoints that fired.
-    buggified => "buggify.fired",
+    failpoints_fired => "failpoints.fired",
     /// Faults that the budget did not allow.
     refused => "fault.refused",
     /// Faults that fired but matched no node.

@@ -32,12 +32,12 @@ pub enum Purpose {
     /// A drawn value in a scenario file, named by its key path.
     Scenario,
     /// Which failpoints are enabled, and when they fire.
-    Buggify,
+    Failpoint,
     /// Choices of a program outside the simulation.
     Host,
     /// The seeds for reseeding.
     Reseed,
-    /// The times and outcomes of crash images.
+    /// The times and outcomes of crash states.
     Images,
 }
 
@@ -53,7 +53,7 @@ impl Purpose {
             Purpose::Node => "node",
             Purpose::Nemesis => "nemesis",
             Purpose::Scenario => "scenario",
-            Purpose::Buggify => "buggify",
+            Purpose::Failpoint => "buggify",
             Purpose::Host => "host",
             Purpose::Reseed => "reseed",
         }

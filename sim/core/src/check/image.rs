@@ -1,14 +1,14 @@
-//! Oracles on crash images.
+//! Oracles on crash states.
 
 use std::rc::Rc;
 
 use crate::api::event::On;
 use crate::base::Violation;
 
-/// An oracle that checks crash images. A scenario enables it with `[images]`. `P` is the type of the system's
+/// An oracle that checks crash states. A scenario enables it with `[crash_states]`. `P` is the type of the system's
 /// parameters.
 ///
-/// A crash image is the state in which a power loss at some moment would leave the disk (Pillai et al., "All File
+/// A crash state is the state in which a power loss at some moment would leave the disk (Pillai et al., "All File
 /// Systems Are Not Created Equal", OSDI 2014). The oracle is a fold over events that tracks what has been acknowledged
 /// so far. Each image is paired with a clone of the fold as it was when the image was taken.
 ///
@@ -16,7 +16,7 @@ use crate::base::Violation;
 /// and runs [`open`](ImageCheck::open) instead of its normal code. All other nodes are down, and invariants do not
 /// receive the node's events.
 ///
-/// If `[images]` sets `states`, images are also taken after each event that the fold subscribes to. The fold must then
+/// If `[crash_states]` sets `enumerate`, images are also taken after each event that the fold subscribes to. The fold must then
 /// be accurate after every event, and not only by the time of the next disk operation.
 ///
 /// ```
@@ -52,7 +52,7 @@ use crate::base::Violation;
 /// }
 /// ```
 pub trait ImageCheck<P>: Clone + Default + 'static {
-    /// The name of the oracle, as used in `[images]`, in signatures and in `breaks`.
+    /// The name of the oracle, as used in `[crash_states]`, in signatures and in `breaks`.
     const NAME: &'static str;
 
     /// Subscribes to the events that update the fold.

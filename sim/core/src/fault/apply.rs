@@ -208,7 +208,7 @@ fn switch(id: u32, fault: &Resolved, to: Switch) {
         let mut wakers = Vec::new();
         match fault {
             Fault::Buggify(points) => {
-                world.probes.force_buggify(world.seed, if on { 1 } else { -1 }, |name| glob_matches(points, name))
+                world.probes.force_failpoints(world.seed, if on { 1 } else { -1 }, |name| glob_matches(points, name))
             }
             Fault::Partition { in_flight, .. } | Fault::OneWay { in_flight, .. } => {
                 switch_cuts(world, fault, *in_flight, on)

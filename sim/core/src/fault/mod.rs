@@ -448,7 +448,7 @@ impl<N> Fault<N> {
             Fault::DiskFull { .. } => {
                 Some((|effects| effects.disk_full + effects.short_writes, "no write ran out of space"))
             }
-            Fault::Buggify(_) => Some((|effects| effects.buggified, "no such failpoint fired")),
+            Fault::Buggify(_) => Some((|effects| effects.failpoints_fired, "no such failpoint fired")),
             _ => None,
         }
     }

@@ -19,7 +19,7 @@ pub enum ProbeKind {
     /// [`crate::reachable!`]
     Reachable,
     /// [`crate::buggify!`]
-    Buggify,
+    Failpoint,
     /// [`crate::planted!`]
     Planted,
 }
@@ -44,9 +44,9 @@ pub struct Probe {
 pub static PROBES: [Probe];
 
 /// The probability that an enabled failpoint fires when it is reached.
-const BUGGIFY_FIRES: f64 = 0.25;
+const FAILPOINT_FIRES: f64 = 0.25;
 /// The probability that a failpoint is enabled in a run.
-const BUGGIFY_ENABLED: f64 = 0.25;
+const FAILPOINT_ENABLED: f64 = 0.25;
 
 /// The state of all probes in one run.
 pub struct Probes {
@@ -58,10 +58,10 @@ pub struct Probes {
     pub named_events: Counters,
     /// The assertions that programs have declared and hit.
     pub of_programs: Assertions,
-    /// How often each site held (sometimes, reachable) or fired (buggify, planted).
+    /// How often each site held (sometimes, reachable) or fired (failpoint, planted).
     hits: Vec<u64>,
     planted: Vec<bool>,
-    buggify: Vec<Buggify>,
+    failpoints: Vec<Failpoint>,
     fires: Probability,
 }
 
@@ -70,7 +70,7 @@ static EVENT_NAMES: LazyLock<Vec<u64>> =
     LazyLock::new(|| EVENTS.iter().map(|kind| hash_bytes(kind.name.as_bytes())).collect());
 
 #[derive(Clone, Copy)]
-struct Buggify {
+struct Failpoint {
     enabled: bool,
     /// The number of active faults that enable it.
     forced: u32,
@@ -89,8 +89,8 @@ impl Probes {
             of_programs: Assertions::default(),
             hits: vec![0; PROBES.len()],
             planted: PROBES.iter().map(is_on).collect(),
-            buggify: vec![Buggify { enabled: false, forced: 0, key: None, reached: 0 }; PROBES.len()],
-            fires: Probability::new(BUGGIFY_FIRES),
+            failpoints: vec![Failpoint { enabled: false, forced: 0, key: None, reached: 0 }; PROBES.len()],
+            fires: Probability::new(FAILPOINT_FIRES),
         }
     }
 
@@ -125,31 +125,31 @@ impl Probes {
     /// Whether a failpoint is enabled, for the run or by a fault.
     #[inline]
     pub(crate) fn is_on(&self, site: &'static Probe) -> bool {
-        let point = &self.buggify[self.id(site)];
+        let point = &self.failpoints[self.id(site)];
         point.enabled || point.forced > 0
     }
 
     /// Whether an enabled failpoint fires this time.
-    pub(crate) fn draw_buggify(&mut self, site: &'static Probe, node: NodeId) -> bool {
+    pub(crate) fn draw_failpoint(&mut self, site: &'static Probe, node: NodeId) -> bool {
         let id = self.id(site);
-        let point = &mut self.buggify[id];
+        let point = &mut self.failpoints[id];
         let Some(key) = point.key else { return false };
         point.reached += 1;
         key.draw(u64::from(node.0), point.reached).chance(self.fires)
     }
 
     /// Enables the named failpoints, or a random quarter. Returns the enabled names, sorted.
-    pub fn enable_buggify(&mut self, seed: Seed, named: Option<&[String]>) -> Vec<String> {
+    pub fn enable_failpoints(&mut self, seed: Seed, named: Option<&[String]>) -> Vec<String> {
         let mut enabled = std::collections::BTreeSet::new();
-        for (probe, state) in PROBES.iter().zip(&mut self.buggify) {
-            if probe.kind != ProbeKind::Buggify {
+        for (probe, state) in PROBES.iter().zip(&mut self.failpoints) {
+            if probe.kind != ProbeKind::Failpoint {
                 continue;
             }
-            let key = seed.key(Purpose::Buggify, probe.name);
+            let key = seed.key(Purpose::Failpoint, probe.name);
             state.key = Some(key);
             state.enabled = match named {
                 Some(names) => names.iter().any(|name| name == probe.name),
-                None => key.draw(0, 0).chance(Probability::new(BUGGIFY_ENABLED)),
+                None => key.draw(0, 0).chance(Probability::new(FAILPOINT_ENABLED)),
             };
             if state.enabled {
                 enabled.insert(probe.name.to_owned());
@@ -158,26 +158,26 @@ impl Probes {
         enabled.into_iter().collect()
     }
 
-    /// Undoes [`Probes::enable_buggify`] at the heal.
-    pub fn disable_buggify(&mut self) {
-        self.buggify.iter_mut().for_each(|point| point.enabled = false);
+    /// Undoes [`Probes::enable_failpoints`] at the heal.
+    pub fn disable_failpoints(&mut self) {
+        self.failpoints.iter_mut().for_each(|point| point.enabled = false);
     }
 
     /// Enables failpoints for a fault, or disables them again: `by` is 1 or -1.
-    pub(crate) fn force_buggify(&mut self, seed: Seed, by: i32, wanted: impl Fn(&str) -> bool) {
-        for (probe, state) in PROBES.iter().zip(&mut self.buggify) {
-            if probe.kind == ProbeKind::Buggify && wanted(probe.name) {
+    pub(crate) fn force_failpoints(&mut self, seed: Seed, by: i32, wanted: impl Fn(&str) -> bool) {
+        for (probe, state) in PROBES.iter().zip(&mut self.failpoints) {
+            if probe.kind == ProbeKind::Failpoint && wanted(probe.name) {
                 state.forced = state.forced.saturating_add_signed(by);
-                state.key.get_or_insert_with(|| seed.key(Purpose::Buggify, probe.name));
+                state.key.get_or_insert_with(|| seed.key(Purpose::Failpoint, probe.name));
             }
         }
     }
 
     /// Reseeds every failpoint. Enabled failpoints stay enabled.
     pub fn reseed(&mut self, seed: Seed) {
-        for (probe, state) in PROBES.iter().zip(&mut self.buggify) {
+        for (probe, state) in PROBES.iter().zip(&mut self.failpoints) {
             if let Some(key) = &mut state.key {
-                *key = seed.key(Purpose::Buggify, probe.name);
+                *key = seed.key(Purpose::Failpoint, probe.name);
             }
         }
     }

@@ -22,7 +22,7 @@ pub enum Tag {
     Boot,
     Kill,
     Failure,
-    Buggify,
+    Failpoint,
     Syscall,
     Output,
 }

@@ -12,7 +12,7 @@
 //! | `network`, `transport`, `disks` | the devices, connected to schedule, counters, digest and trace |
 //! | `events`, `log` | dispatch of events to listeners, and of log lines to the trace |
 //! | `occurrences`, `interception` | what triggers see besides events, and the faults that act on one message |
-//! | `outputs` | the messages and results after which crash images are taken |
+//! | `outputs` | the messages and results after which crash states are taken |
 //! | `host` | what programs have used of the host |
 //! | `failures` | the failures of the run, and the violations that are tolerated |
 //! | `invariants` | the checks of the simulator's own state |

@@ -154,7 +154,7 @@ impl Mutations {
     pub(super) fn new(seed: Seed, planted: &[String]) -> Mutations {
         Mutations {
             on: planted.iter().filter_map(|name| Mutation::named(name)).fold(0, |on, mutation| on | mutation.bit()),
-            key: seed.key(Purpose::Buggify, "world"),
+            key: seed.key(Purpose::Failpoint, "world"),
             opportunities: 0,
             fired: 0,
             received: Map::new(),

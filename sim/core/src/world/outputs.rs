@@ -6,7 +6,7 @@ use super::network::is_bare_ack;
 use crate::base::NodeId;
 use crate::devices::net::Message;
 
-/// Counts outputs, and halts the kernel after them, so that the driver can take crash images.
+/// Counts outputs, and halts the kernel after them, so that the driver can take crash states.
 pub struct Outputs {
     nodes: Vec<NodeId>,
     /// The number of outputs so far.

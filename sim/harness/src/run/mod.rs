@@ -9,7 +9,7 @@
 //! | `judge` | `Judged` | applies the checks and the scenario's expectations, and notices a `vacuous` run |
 //! | `report` | [`Report`] | adds the digest, and what the `options` ask for |
 //!
-//! Most runs are one execution. A run that restarts a node on its crash images has one more for each image. A run that
+//! Most runs are one execution. A run that restarts a node on its crash states has one more for each image. A run that
 //! does not pass may have further ones, which tell a bug from an error in its `start`. In a worker, `snapshots` save
 //! runs of programs the part that they have in common with an earlier one.
 
@@ -110,7 +110,7 @@ impl Run<'_> {
 #[derive(Default)]
 struct Execution<'a> {
     scope: Scope,
-    /// The crash images on which it restarts a node.
+    /// The crash states on which it restarts a node.
     restart: Option<Restart<'a>>,
     /// The snapshot that it leaves.
     snapshot: Option<Origin>,
@@ -136,7 +136,7 @@ struct Executed {
     /// The error that takes the place of the report if the server does not start with other seeds either.
     #[serde(skip)]
     start_error: Option<Diagnostic>,
-    /// The crash images on which a node is to be restarted.
+    /// The crash states on which a node is to be restarted.
     #[serde(skip)]
     noted: Noted,
 }

@@ -95,12 +95,12 @@ impl<'a> Prepared<'a> {
     fn set_up(&self) -> Result<Option<Clients>, ScenarioError> {
         let table = &self.run.plan.run;
         world::begin_phase(Phase::Setup);
-        system::setup::set_setup_end(Some(world::now() + table.setup.nanos()));
+        system::setup::set_setup_end(Some(world::now() + table.setup_timeout.nanos()));
         let clients = self.boot()?;
         let setup = clients.start(Phase::Setup, self)?;
         if setup.left.get() > 0 {
             record_phase("setup", Payload::Phase(Phase::Setup));
-            await_workloads(self, world::now() + table.setup.nanos(), &setup, Phase::Setup);
+            await_workloads(self, world::now() + table.setup_timeout.nanos(), &setup, Phase::Setup);
         }
         if world::has_failed() {
             return Ok(None);
@@ -142,7 +142,7 @@ impl<'a> Prepared<'a> {
         injector.heal();
         self.interim.heal();
         world::with(|world| {
-            world.probes.disable_buggify();
+            world.probes.disable_failpoints();
             world.mutations.heal();
         });
         world::begin_phase(Phase::Final);

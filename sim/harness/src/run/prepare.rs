@@ -44,16 +44,16 @@ pub(super) struct Prepared<'a> {
     pub measures: Measures,
     pub injector: Rc<Injector>,
     pub interim: Interim,
-    /// Present if the run takes crash images.
+    /// Present if the run takes crash states.
     pub points: Option<Rc<Points>>,
     /// The enabled failpoints, sorted.
-    pub buggify: Vec<String>,
+    pub failpoints: Vec<String>,
     /// See [`Measured::setup_cpu`](super::report::Measured::setup_cpu).
     pub setup_cpu: Duration,
 }
 
 impl Prepared<'_> {
-    /// The power loss that ends the main phase, if this execution restarts a node on a crash image.
+    /// The power loss that ends the main phase, if this execution restarts a node on a crash state.
     pub(super) fn loss(&self) -> Option<&PowerLoss> {
         self.points.as_ref()?.loss()
     }
@@ -165,7 +165,7 @@ impl<'a> Run<'a> {
         let instance: Rc<dyn Instance> = Rc::from(instance);
         let (nodes, client_role) = (instance.nodes(), instance.client_role());
         self.check(instance.as_ref(), &nodes)?;
-        let buggify = world::with(|world| {
+        let failpoints = world::with(|world| {
             for node in &nodes {
                 let id = world.add_node(&node.name, &node.role, &node.group);
                 let is_client = Some(&node.role) == client_role.as_ref();
@@ -177,7 +177,7 @@ impl<'a> Run<'a> {
             }
             world.coverage = self.worker.coverage.then(|| Coverage::new(nodes.len()));
             world.host.code_meter.clone_from(&self.worker.code_meter);
-            self.enable_buggify(world)
+            self.enable_failpoints(world)
         });
         // Listeners are called in this order: an invariant sees an event before a fault is triggered by it.
         instance.install_invariants();
@@ -188,13 +188,13 @@ impl<'a> Run<'a> {
         let strike = execution.restart.as_ref().map(|restart| restart.strike.clone());
         let points = self.points(instance.clone(), &nodes, injector.clone(), reseed, strike);
         let (interim, setup_cpu) = (Interim::new(), Duration::ZERO);
-        Ok(Prepared { run: self, instance, nodes, measures, injector, interim, points, buggify, setup_cpu })
+        Ok(Prepared { run: self, instance, nodes, measures, injector, interim, points, failpoints, setup_cpu })
     }
 
-    fn enable_buggify(&self, world: &mut World) -> Vec<String> {
+    fn enable_failpoints(&self, world: &mut World) -> Vec<String> {
         match &self.plan.frozen {
-            Some(frozen) => world.probes.enable_buggify(world.seed, Some(&frozen.buggify)),
-            None if self.plan.run.buggify => world.probes.enable_buggify(world.seed, None),
+            Some(frozen) => world.probes.enable_failpoints(world.seed, Some(&frozen.failpoints)),
+            None if self.plan.run.failpoints => world.probes.enable_failpoints(world.seed, None),
             None => Vec::new(),
         }
     }

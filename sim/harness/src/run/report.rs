@@ -99,7 +99,7 @@ pub struct Report {
     pub settings: BTreeSet<String>,
     /// The injected faults, one line each.
     pub faults: Vec<String>,
-    /// The time of the first power loss that affected unsynced data, in virtual nanoseconds. A crash image counts if it
+    /// The time of the first power loss that affected unsynced data, in virtual nanoseconds. A crash state counts if it
     /// failed. If this is `None`, no failure of the run is caused by data that a file system lost.
     pub first_loss_ns: Option<u64>,
     /// Why faults were skipped or never fired. There is one line for each `[[fault]]` to which this happened.
@@ -270,12 +270,12 @@ impl Judged<'_> {
 
     /// The run as a scenario without randomness. `faults` replace those of this execution.
     fn freeze(&self, faults: Option<&[FrozenFault]>) -> String {
-        let Ended { prepared: Prepared { run, instance, injector, buggify, .. }, world, counters, .. } = &self.ended;
+        let Ended { prepared: Prepared { run, instance, injector, failpoints, .. }, world, counters, .. } = &self.ended;
         let frozen = Frozen {
             seed: run.seed,
             scenario: run.scenario.path().to_owned(),
             planted: run.variant.planted.clone(),
-            buggify: buggify.clone(),
+            failpoints: failpoints.clone(),
             world: format!("{world:032x}"),
             processor: self.ended.programs.processor.clone(),
         };

@@ -14,7 +14,7 @@ use super::error::{Diagnostic, ScenarioError, nearest, suggest};
 use super::locate::{Item, Places};
 use super::max_down::MaxDown;
 use super::parse::Scenario;
-use super::plan::{ImagesTable, Plan, What, WorkloadTable};
+use super::plan::{CrashStatesTable, Plan, What, WorkloadTable};
 use super::target::{Target, Targets, ZONES};
 use super::translate::diagnostic;
 use super::when::{Awaited, MessagePattern, When};
@@ -67,7 +67,7 @@ pub(super) fn unknown_names(
             names.when(when.get_ref(), &when.span());
         }
     }
-    names.images(plan);
+    names.crash_states(plan);
     names.max_down(&plan.run.max_down);
     for listed in plan.run.preemptions.iter().flatten() {
         names.preempted_node(&listed.on);
@@ -158,23 +158,21 @@ impl Names<'_> {
         }
     }
 
-    fn images(&mut self, plan: &Plan) {
-        let Some(ImagesTable { of, role, .. }) = &plan.images else { return };
-        let description = self.description;
-        let table = self.anywhere(Item::Key("images"));
-        let place = |name| self.find(&(table.start..usize::MAX), Item::Text(name));
-        if let Some(of) = of {
-            let known: Vec<String> = description.image_checks.keys().cloned().collect();
-            self.known("image check", "image checks", of, &known, place(of));
-        } else if let Some(role) = role {
-            let place = place(role);
-            self.known("role", "roles", role, &description.roles, place.clone());
-            if plan.workloads.iter().all(|workload| workload.phase != Phase::Final) {
-                let problem =
-                    Diagnostic::error("no workload reads the data after a restart on a crash image").at(place);
-                let help = "add a [[workload]] with `phase = \"final\"` that reads all data";
-                self.report(problem.label("needs a final workload, found none").help(help));
-            }
+    fn crash_states(&mut self, plan: &Plan) {
+        let Some(CrashStatesTable { of, .. }) = &plan.crash_states else { return };
+        let Description { image_checks, roles, .. } = self.description;
+        if image_checks.contains_key(of) {
+            return;
+        }
+        let table = self.anywhere(Item::Key("crash_states"));
+        let place = self.find(&(table.start..usize::MAX), Item::Text(of));
+        if !roles.contains(of) {
+            let known: Vec<String> = image_checks.keys().chain(roles).cloned().collect();
+            self.known("check or role", "checks of crash states and roles", of, &known, place);
+        } else if plan.workloads.iter().all(|workload| workload.phase != Phase::Final) {
+            let problem = Diagnostic::error("no workload reads the data after a restart on a crash state").at(place);
+            let help = "add a [[workload]] with `phase = \"final\"` that reads all data";
+            self.report(problem.label("needs a final workload, found none").help(help));
         }
     }
 
@@ -322,7 +320,7 @@ impl Names<'_> {
                 }
             }
             What::Fault(Fault::Buggify(points)) => {
-                let sites = PROBES.iter().filter(|probe| probe.kind == ProbeKind::Buggify);
+                let sites = PROBES.iter().filter(|probe| probe.kind == ProbeKind::Failpoint);
                 let known: Vec<&str> = sites.map(|probe| probe.name).collect();
                 if !known.iter().any(|name| glob_matches(points, name)) {
                     let help = suggest(points, "failpoints", known);

@@ -3,18 +3,18 @@
 use seedbed_core::base::Effects;
 use seedbed_core::fault::Fault;
 
-/// The name of the counter of crash images that were opened.
-pub const IMAGES: &str = "images.opened";
-/// The name of the counter of images that were taken during a recovery.
-pub(crate) const RECOVERY_IMAGES: &str = "images.of_recovery";
-/// The name of the counter of crash points at which crash states were enumerated.
-pub const IMAGE_POINTS: &str = "images.points";
 /// The name of the counter of crash states that were opened.
-pub const IMAGE_STATES: &str = "images.states";
+pub const STATES_OPENED: &str = "crash_states.opened";
+/// The name of the counter of crash states that were drawn during a recovery.
+pub(crate) const STATES_OF_RECOVERY: &str = "crash_states.of_recovery";
+/// The name of the counter of crash points at which crash states were enumerated.
+pub const CRASH_POINTS: &str = "crash_states.points";
+/// The name of the counter of enumerated crash states that were opened.
+pub const STATES_ENUMERATED: &str = "crash_states.enumerated";
 /// The name of the counter that is 1 if a run has more crash states than its limit allows.
-pub const IMAGES_CUT: &str = "images.cut";
+pub const STATES_CUT: &str = "crash_states.cut";
 /// The name of the counter that is 1 if all crash states of a run were opened.
-pub const IMAGES_COMPLETE: &str = "images.complete";
+pub const STATES_COMPLETE: &str = "crash_states.complete";
 
 /// The only counter that is a duration, in milliseconds.
 pub(super) const UNAVAILABLE: &str = "unavailable";
@@ -29,9 +29,10 @@ pub(crate) fn counted_as(rule: &str) -> Option<String> {
 pub(crate) fn counted(ops: &[String]) -> Vec<String> {
     let mut names: Vec<String> = Fault::<()>::NAMES.iter().chain(Effects::NAMES).map(|&name| name.to_owned()).collect();
     names.extend(
-        ["planted", "ops_ok", "ops_failed", "ops_unknown", UNAVAILABLE, IMAGES, RECOVERY_IMAGES].map(str::to_owned),
+        ["planted", "ops_ok", "ops_failed", "ops_unknown", UNAVAILABLE, STATES_OPENED, STATES_OF_RECOVERY]
+            .map(str::to_owned),
     );
-    names.extend([IMAGE_POINTS, IMAGE_STATES, IMAGES_CUT, IMAGES_COMPLETE].map(str::to_owned));
+    names.extend([CRASH_POINTS, STATES_ENUMERATED, STATES_CUT, STATES_COMPLETE].map(str::to_owned));
     names.extend(ops.iter().map(|op| format!("op.{op}.ok")));
     names
 }

@@ -36,7 +36,7 @@ pub(crate) fn freeze(scenario: &Scenario, plan: &Plan, frozen: &Frozen, faults: 
         preemptions: plan.run.preemptions.clone(),
         network: table(plan.network.get_ref()),
         disk: table(&plan.disk),
-        images: plan.images.as_ref().map(table).unwrap_or_default(),
+        crash_states: plan.crash_states.as_ref().map(table).unwrap_or_default(),
         workloads: plan.workloads.iter().map(workload_entry).collect(),
         faults: faults.iter().map(fault_entry).collect(),
         expect: plan.expect.clone(),

@@ -34,7 +34,9 @@ pub(crate) mod when;
 
 pub use bounds::{Bounds, Unit};
 pub(crate) use check::{check, check_preconditions, unknown_function};
-pub use counters::{IMAGE_POINTS, IMAGE_STATES, IMAGES, IMAGES_COMPLETE, IMAGES_CUT, is_minimum_a_guarantee};
+pub use counters::{
+    CRASH_POINTS, STATES_COMPLETE, STATES_CUT, STATES_ENUMERATED, STATES_OPENED, is_minimum_a_guarantee,
+};
 pub(crate) use draw::setup_seed;
 pub use error::{Place, ScenarioError, suggest};
 pub use examine::{Examined, examine};
@@ -45,8 +47,8 @@ pub use max_down::MaxDown;
 pub use parse::Draft;
 pub(crate) use parse::Scenario;
 pub use plan::{
-    Action, DECLARED, Every, Exact, Expect, FOREVER_NS, FaultRule, Frozen, ImagesTable, KNOWN, Panics, Plan, Replay,
-    RunTable, Weighted, What, WorkloadTable,
+    Action, CrashStatesTable, DECLARED, Every, Exact, Expect, FOREVER_NS, FaultRule, Frozen, KNOWN, Panics, Plan,
+    Replay, RunTable, Weighted, What, WorkloadTable,
 };
 pub use read::read;
 pub use schema::schema;

@@ -16,7 +16,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use toml::Spanned;
 
 use super::bounds::Bounds;
-use super::counters::IMAGES;
+use super::counters::STATES_OPENED;
 use super::known::Known;
 use super::max_down::MaxDown;
 use super::schema;
@@ -48,9 +48,9 @@ pub struct Plan {
     /// The properties of every disk.
     #[serde(default)]
     pub disk: DiskConfig,
-    /// The crash images to take and check. By default, none are taken.
+    /// The crash states to check. By default, there are none.
     #[serde(default)]
-    pub images: Option<ImagesTable>,
+    pub crash_states: Option<CrashStatesTable>,
     /// The workloads that the clients run.
     #[serde(default, rename = "workload")]
     pub workloads: Vec<WorkloadTable>,
@@ -86,12 +86,12 @@ impl Plan {
     }
 
     /// Returns the bounds for a whole sweep. They include the requirement that declared failures and requested crash
-    /// images occur at least once.
+    /// states occur at least once.
     pub fn expect_sweep(&self) -> BTreeMap<String, Bounds> {
         let mut all = self.expect.sweep.clone();
-        // A swarm asks for images where there may be none.
-        let has_images = self.images.is_some() && self.swarm.is_none();
-        for (name, is_implied) in [(DECLARED, !self.expect.fails.is_empty()), (IMAGES, has_images)] {
+        // A swarm asks for crash states where there may be none.
+        let has_states = self.crash_states.is_some() && self.swarm.is_none();
+        for (name, is_implied) in [(DECLARED, !self.expect.fails.is_empty()), (STATES_OPENED, has_states)] {
             if is_implied {
                 all.entry(name.to_owned()).or_insert(Bounds::at_least(1));
             }
@@ -194,7 +194,7 @@ pub(super) fn target(text: &str) -> Targets {
 #[serde(default, deny_unknown_fields)]
 pub struct RunTable {
     /// The time limit for the workloads of the setup phase.
-    pub setup: Time,
+    pub setup_timeout: Time,
     /// The duration of the main phase, in which faults are injected.
     pub main: Time,
     /// The liveness bound. After all faults are healed, the system must make progress and the final workloads must
@@ -247,7 +247,7 @@ pub struct RunTable {
     /// The number of zones. The n-th node of each group is in zone n modulo this number.
     pub zones: u16,
     /// Whether failpoints (`buggify!`) may be enabled.
-    pub buggify: bool,
+    pub failpoints: bool,
     /// (Unstable) The number of steps that a check may take before it gives up with the verdict `unknown`.
     pub check_budget: u64,
     /// (Unstable) The maximum number of events per virtual second. A run that exceeds it fails with the signature
@@ -271,7 +271,7 @@ impl Default for RunTable {
     fn default() -> Self {
         let cpu = seedbed_core::kernel::CpuModel::default();
         RunTable {
-            setup: Time::from_nanos(10_000_000_000),
+            setup_timeout: Time::from_nanos(10_000_000_000),
             main: Time::from_nanos(6_000_000_000),
             quiet: Time::from_nanos(15_000_000_000),
             seeds_per_setup: 1,
@@ -288,7 +288,7 @@ impl Default for RunTable {
             protect: true,
             panics: Panics::default(),
             zones: 3,
-            buggify: false,
+            failpoints: false,
             check_budget: 10_000_000,
             event_budget: 3_000_000,
         }
@@ -306,24 +306,22 @@ pub enum Panics {
     Restart,
 }
 
-/// `[images]`: crash images, which are the disk contents that a power loss could leave. Each image is either opened by
-/// a check of the system or used to restart a node.
+/// `[crash_states]`: the disk contents that a power loss could leave. Each state is either opened by a check of the
+/// system or used to restart a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct ImagesTable {
-    /// The name of the system's check that opens the images.
-    pub of: Option<String>,
-    /// The role whose nodes are restarted on the images, as an alternative to `of`. The final workload then verifies
-    /// the data.
-    pub role: Option<String>,
-    /// Random images are taken after every n-th operation that changes a disk.
+pub struct CrashStatesTable {
+    /// The system's check that opens the states, or else the role whose nodes are restarted on them. After a restart,
+    /// the final workload verifies the data.
+    pub of: String,
+    /// Random states are drawn after every n-th operation that changes a disk.
     #[serde(default = "one")]
     pub every: u64,
-    /// The number of random images to take each time, from 1 to 1000. It may be 0 if `states` is set.
+    /// The number of random states to draw each time, from 1 to 1000. It may be 0 if `enumerate` is set.
     #[serde(default = "one")]
     pub count: u64,
-    /// Also enumerates the crash states at every crash point, and opens up to this many per run, from 1 to 100000.
-    pub states: Option<u64>,
+    /// Also enumerates the states at every crash point, and opens up to this many per run, from 1 to 100000.
+    pub enumerate: Option<u64>,
 }
 
 fn one() -> u64 {
@@ -540,7 +538,7 @@ pub struct Frozen {
     pub planted: Vec<String>,
     /// The failpoints that were enabled.
     #[serde(default)]
-    pub buggify: Vec<String>,
+    pub failpoints: Vec<String>,
     /// The world digest of the original run, in hexadecimal. A replay must match it.
     pub world: String,
     /// The host's processor in the original run, if the run had programs. It is reported if a replay on another

@@ -58,7 +58,7 @@ impl<'a> Warnings<'a> {
         let cluster = Nodes::new(plan, description, instance);
         let mut lint = Linter { warnings: self, plan, description, cluster };
         lint.workloads();
-        lint.buggify();
+        lint.failpoints();
         lint.links_of_clients();
         lint.breakpoints();
         lint.known(instance);
@@ -117,15 +117,16 @@ impl<'a> Warnings<'a> {
 }
 
 impl Linter<'_, '_> {
-    /// Warns if `buggify` is set and the code has no failpoints.
-    fn buggify(&mut self) {
-        let Some(place) = key_at(self.warnings.tree, &["run", "buggify"]).filter(|_| self.plan.run.buggify) else {
+    /// Warns if `failpoints` is set and the code has no failpoints.
+    fn failpoints(&mut self) {
+        let Some(place) = key_at(self.warnings.tree, &["run", "failpoints"]).filter(|_| self.plan.run.failpoints)
+        else {
             return;
         };
         let warning = Diagnostic::warning("there are no failpoints to enable")
             .label(format!("`{}` and the libraries that it uses have no `buggify!`", self.description.name))
             .help("remove the key, or add failpoints to the code, as in: if buggify!(\"NAME.late-reply\") { .. }");
-        self.warnings.note(place, "buggify", self.description.buggify.is_empty().then_some(warning));
+        self.warnings.note(place, "failpoints", self.description.failpoints.is_empty().then_some(warning));
     }
 
     fn links_of_clients(&mut self) {

@@ -63,13 +63,13 @@ pub struct Description {
     pub checks: Vec<String>,
     /// The subset of `checks` that are invariants.
     pub invariants: Vec<String>,
-    /// The checks of crash images, each with the role whose disks it opens.
+    /// The checks of crash states, each with the role whose disks it opens.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub image_checks: BTreeMap<String, String>,
     /// The planted bugs.
     pub planted: Vec<PlantedInfo>,
     /// The failpoints ([`buggify!`](seedbed_core::buggify!)) of its code and of the libraries that it uses.
-    pub buggify: Vec<&'static str>,
+    pub failpoints: Vec<&'static str>,
 }
 
 /// The default workload of a phase.
@@ -155,7 +155,7 @@ impl Description {
         let names = self.events.iter().map(|event| &event.name).chain(self.planted.iter().map(|bug| &bug.name));
         let mut prefixes = Set::from([None, Some(self.name.as_str())]);
         prefixes.extend(names.map(|name| prefix(name)));
-        let points = PROBES.iter().filter(|probe| probe.kind == ProbeKind::Buggify).map(|probe| probe.name);
+        let points = PROBES.iter().filter(|probe| probe.kind == ProbeKind::Failpoint).map(|probe| probe.name);
         // Sorted, since the order of the catalogue depends on the linker.
         let points: Set<&str> = points.filter(|name| prefixes.contains(&prefix(name))).collect();
         points.into_iter().collect()

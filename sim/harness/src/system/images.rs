@@ -7,7 +7,7 @@ use seedbed_core::api::event::{Folds, On, Scope};
 use seedbed_core::base::Violation;
 use seedbed_core::check::ImageCheck;
 
-/// Opens a crash image, with the state of the fold and the parameters at the time of the image.
+/// Opens a crash state, with the state of the fold and the parameters at the time of the image.
 pub(crate) type Opener = Rc<dyn Fn() -> Pin<Box<dyn Future<Output = Result<(), Violation>>>>>;
 
 /// Captures the current state as an [`Opener`], for a node with these parameters.

@@ -115,7 +115,7 @@ pub struct ClientSlot {
 impl<S: System> DynSystem for S {
     fn description(&self) -> Description {
         let description = Manifest::of(self).shared.description;
-        Description { buggify: description.failpoints(), ..description }
+        Description { failpoints: description.failpoints(), ..description }
     }
 
     fn schemas(&self, generator: &mut SchemaGenerator) -> Schemas {

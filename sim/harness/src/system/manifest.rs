@@ -379,7 +379,7 @@ impl<S: System> Manifest<S> {
         self
     }
 
-    /// Declares a check that opens the crash images of the nodes of a role.
+    /// Declares a check that opens the crash states of the nodes of a role.
     pub fn image_check<C: ImageCheck<S::Params>>(&mut self, role: &str) -> &mut Self {
         self.shared.description.checks.push(C::NAME.to_owned());
         self.shared.description.image_checks.insert(C::NAME.to_owned(), role.to_owned());

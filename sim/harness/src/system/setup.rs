@@ -47,7 +47,7 @@ pub(crate) fn has_skipped_trial() -> bool {
     TRIAL.get() == Trial::Skipped
 }
 
-/// Returns the virtual time that remains of the scenario's `setup` limit, or `None` once the main phase has begun.
+/// Returns the virtual time that remains of the scenario's `setup_timeout`, or `None` once the main phase has begun.
 pub fn setup_time_left() -> Option<Duration> {
     SETUP_ENDS_NS.get().map(|ends| Duration::from_nanos(ends.saturating_sub(world::now())))
 }

@@ -28,7 +28,7 @@ pub struct Swarm {
     /// longest outages last several times as long.
     pub timeout: Time,
     /// The nodes that may lose power, individually or as whole groups, and also in quick succession.
-    pub power_losses: Affected,
+    pub crashes: Affected,
     /// The nodes whose processes may be killed. Programs may also receive `SIGTERM`.
     pub kills: Affected,
     /// The nodes that may be paused or given a slow CPU. `true` includes the clients.
@@ -59,8 +59,8 @@ pub struct Swarm {
     pub clock_offset: Time,
     /// Whether some runs enable the system's failpoints.
     pub failpoints: bool,
-    /// Whether some runs enumerate the crash states of the nodes that survive `power_losses`.
-    pub crash_points: bool,
+    /// Whether some runs enumerate the crash states of the nodes that survive `crashes`.
+    pub crash_states: bool,
     /// The candidate workloads for the main phase. Each run uses one of them. By default, half of the runs use the
     /// workload that the system suggests, and the others any workload that it does not suggest for another phase.
     pub workloads: Vec<String>,
@@ -78,7 +78,7 @@ impl Default for Swarm {
     fn default() -> Swarm {
         Swarm {
             timeout: Time::from_secs(1),
-            power_losses: Affected::All,
+            crashes: Affected::All,
             kills: Affected::All,
             pauses: Affected::All,
             partitions: Affected::All,
@@ -93,7 +93,7 @@ impl Default for Swarm {
             drift_ppm: 0,
             clock_offset: Time::ZERO,
             failpoints: true,
-            crash_points: true,
+            crash_states: true,
             workloads: Vec::new(),
             actions: None,
             load: None,

@@ -454,7 +454,7 @@ fn after_a_sync_that_lied_an_honest_one_makes_all_durable() {
     exactly(&after_crash(first, async || look("f").await).with_lying_syncs(), &["B"]);
 }
 
-/// Crash images of one moment: the durable data, the cached data, and drawn outcomes.
+/// Crash states of one moment: the durable data, the cached data, and drawn outcomes.
 #[test]
 fn a_crash_image_is_what_a_crash_may_leave() {
     let run = simulate(7, |sim| {

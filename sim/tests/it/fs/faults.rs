@@ -327,7 +327,7 @@ fn a_bad_sector_cannot_be_read_until_it_is_written_again() {
     .unwrap();
 }
 
-/// The sectors of `kept` that are wrong on a disk, by the crash image.
+/// The sectors of `kept` that are wrong on a disk, by the crash state.
 fn wrong_sectors(node: NodeId) -> Vec<usize> {
     let image = fs::crash_image(node, fs::Loss::Everything);
     let found = image.read("kept").unwrap();

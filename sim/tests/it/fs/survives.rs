@@ -1,4 +1,4 @@
-//! Bytes for which `fs::survives` holds are the same in every crash image, and other bytes differ in some (unless a
+//! Bytes for which `fs::survives` holds are the same in every crash state, and other bytes differ in some (unless a
 //! path leads to another file with the same bytes). For random operations on a disk with slow, failing and misdirected
 //! syncs.
 
@@ -16,7 +16,7 @@ const PATHS: [&str; 5] = ["a", "b", "d/a", "d/e/a", "e/b"];
 const DIRS: [&str; 4] = ["", "d", "d/e", "e"];
 const NODE: NodeId = NodeId::new(0);
 
-/// More crash images than it takes to see all that may happen.
+/// More crash states than it takes to see all that may happen.
 const MANY: u64 = 500;
 /// Enough to see what should not happen, over all the cases.
 const FEW: u64 = 12;

@@ -1,4 +1,4 @@
-//! A program is restarted on its crash images.
+//! A program is restarted on its crash states.
 
 use std::rc::Rc;
 
@@ -48,13 +48,13 @@ fn a_program_that_renames_before_it_syncs_is_found_and_the_mended_one_passes_on_
     let run = |how: &str| {
         let text = format!(
             "[system]\nname = 'served'\npath = {:?}\nhow = '{how}'\n[run]\nmain = '1s'\n\
-             [images]\nrole = 'server'\nstates = 100",
+             [crash_states]\nof = 'server'\nenumerate = 100",
             built("subject")
         );
         seedbed::run(&Served, &Scenario::parse("served.toml", &text).unwrap(), 1, RunOptions::default()).unwrap()
     };
     let mended = run("syncs");
-    assert_eq!((mended.failure, mended.counters["images.complete"]), (None, 1));
+    assert_eq!((mended.failure, mended.counters["crash_states.complete"]), (None, 1));
     let failure = run("forgets").failure.unwrap();
     assert!(failure.signature == "linearizable" && failure.explanation.contains("after a restart"), "{failure:?}");
 }

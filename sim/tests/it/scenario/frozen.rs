@@ -232,11 +232,11 @@ fn a_frozen_run_has_the_same_world_and_verdict() {
 }
 
 #[test]
-fn so_has_one_with_planted_bugs_and_buggify() {
-    let scenario = with_all_rules("buggify = true\nmax_down = \"all\"");
+fn so_has_one_with_planted_bugs_and_failpoints() {
+    let scenario = with_all_rules("failpoints = true\nmax_down = \"all\"");
     let planted = |seed| replayed(&scenario, &["toy.wrong-echo"], seed);
     let is_broken = |report: &Report| report.failure.as_ref().is_some_and(|failure| failure.signature == "echo");
-    seeds::find("buggify fires", 60, |seed| planted(seed).counters.contains_key("buggify.fired").then_some(()));
+    seeds::find("buggify fires", 60, |seed| planted(seed).counters.contains_key("failpoints.fired").then_some(()));
     seeds::find("the bug is found", 60, |seed| is_broken(&planted(seed)).then_some(()));
     let reports = Vec::from_iter(seeds::sample(2, 300).map(planted));
     assert!(reports.iter().all(|report| report.counters.contains_key("planted")));
@@ -387,7 +387,7 @@ do = { one_of = [{ crash = "random(server)" }, { isolate = "self" }, { disk = { 
 
 #[test]
 fn so_has_one_with_edges() {
-    let scenario = scenario("", "buggify = true\nmax_down = \"all\"", EDGES);
+    let scenario = scenario("", "failpoints = true\nmax_down = \"all\"", EDGES);
     let rules = EDGES.lines().filter_map(|line| Some(line.strip_prefix("name = \"")?.trim_end_matches('"')));
     seeds::exactly(&Vec::from_iter(rules), 3, 60, |seed| Vec::from_iter(fired_rules(&replayed(&scenario, &[], seed))));
 }

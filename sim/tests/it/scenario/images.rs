@@ -1,4 +1,4 @@
-//! Crash images and known failures, on a log whose recovery rewrites it.
+//! Crash states and known failures, on a log whose recovery rewrites it.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -75,7 +75,7 @@ impl ImageCheck<NoArgs> for Kept {
     }
 }
 
-const IMAGES: &str = "[images]\nof = 'kept'\n";
+const IMAGES: &str = "[crash_states]\nof = 'kept'\n";
 
 fn scenario(tables: &str) -> Scenario {
     Scenario::parse("log.toml", &format!("[system]\nname = 'log'\n[run]\nmain = '40ms'\n{tables}")).unwrap()
@@ -90,8 +90,8 @@ fn images_of_a_correct_system_pass_and_leave_the_run_unchanged() {
     let (without, all) = (run("", &[]), run(IMAGES, &[]));
     assert_eq!((&all.failure, all.virtual_ns, &all.metrics), (&None, without.virtual_ns, &without.metrics));
     let changes = without.counters["disk.ops"];
-    assert_eq!((all.counters["images.opened"], all.counters["images.of_recovery"]), (changes, changes));
-    let opened = |keys: &str| run(&format!("{IMAGES}{keys}"), &[]).counters["images.opened"];
+    assert_eq!((all.counters["crash_states.opened"], all.counters["crash_states.of_recovery"]), (changes, changes));
+    let opened = |keys: &str| run(&format!("{IMAGES}{keys}"), &[]).counters["crash_states.opened"];
     assert!(opened("every = 5").abs_diff(changes / 5) <= 1);
     // Every other change is a sync, which leaves one outcome.
     assert!(opened("count = 3").abs_diff(changes * 2) <= 1);
@@ -179,14 +179,14 @@ impl ImageCheck<Shape> for NewBlocks {
 fn blocks(shape: &str, states: u64, seed: u64) -> Report {
     let text = format!(
         "[system]\nname = 'blocks'\n{shape}\n[run]\nmain = '100ms'\n[disk]\nmodel = 'ext4'\n\
-         [images]\nof = 'new'\ncount = 0\nstates = {states}"
+         [crash_states]\nof = 'new'\ncount = 0\nenumerate = {states}"
     );
     seedbed::run(&Blocks, &Scenario::parse("blocks.toml", &text).unwrap(), seed, RunOptions::default()).unwrap()
 }
 
 /// The states that were opened, whether the bound left some out, and whether they were all.
 pub(super) fn enumerated(report: &Report) -> [u64; 3] {
-    ["images.states", "images.cut", "images.complete"].map(|name| report.counters[name])
+    ["crash_states.enumerated", "crash_states.cut", "crash_states.complete"].map(|name| report.counters[name])
 }
 
 #[test]
@@ -194,7 +194,10 @@ fn each_state_is_opened_once_for_each_acknowledgement() {
     // No file, an empty file, each subset of four blocks; and after the acknowledgement the last of them again.
     let all = 2 + 16 + 1;
     let report = blocks("blocks = 4\nsyncs = true", all, 1);
-    assert_eq!((&report.failure, enumerated(&report), report.counters["images.opened"]), (&None, [all, 0, 1], all));
+    assert_eq!(
+        (&report.failure, enumerated(&report), report.counters["crash_states.opened"]),
+        (&None, [all, 0, 1], all)
+    );
     assert_eq!(enumerated(&blocks("blocks = 4\nsyncs = true", all - 1, 1)), [all - 1, 1, 0]);
     for rejected in 0..16 {
         let report = blocks(&format!("blocks = 4\nsyncs = true\nrejects = {rejected}"), all, 1);
@@ -232,7 +235,7 @@ fn a_failing_image_is_a_loss_and_passes_if_it_loses_nothing() {
 
 #[test]
 fn a_run_that_fails_by_itself_has_not_opened_all_states() {
-    assert_eq!(enumerated(&run(&format!("{IMAGES}states = 1000"), &["log.asserts"])), [0, 0, 0]);
+    assert_eq!(enumerated(&run(&format!("{IMAGES}enumerate = 1000"), &["log.asserts"])), [0, 0, 0]);
 }
 
 #[test]
@@ -249,9 +252,9 @@ fn a_known_failure_is_counted_and_hides_no_other() {
 #[test]
 fn unknown_names_are_errors() {
     for (tables, error) in [
-        ("[images]\nof = 'kpet'", "unknown image check `kpet`"),
-        ("[images]\nrole = 'sever'", "unknown role `sever`"),
-        ("[images]\nrole = 'server'", "needs a final workload"),
+        ("[crash_states]\nof = 'kpet'", "unknown check or role `kpet`"),
+        ("[crash_states]\nof = 'sever'", "did you mean `server`?"),
+        ("[crash_states]\nof = 'server'", "needs a final workload"),
         ("[expect]\nunreachable = ['nope']", "no probe is named `nope`"),
         ("[[fault]]\nat = '1ms'\ndo = { restart_as = { nodes = 'server', version = 'v2' } }", "unknown key `version`"),
     ] {
@@ -263,13 +266,13 @@ fn unknown_names_are_errors() {
 #[test]
 fn contradictions_are_errors() {
     for (keys, error) in [
-        ("", "neither `of` nor `role`"),
-        ("of = 'kept'\nrole = 'server'", "both `of` and `role`"),
-        ("of = 'kept'\ncount = 0", "or 0 with `states`"),
-        ("of = 'kept'\ncount = 0\nstates = 9\nevery = 2", "`every` has no effect"),
-        ("of = 'kept'\nstates = 0", "expected 1 to 100000"),
+        ("", "`of`"),
+        ("of = 'kept'\ncount = 0", "or 0 with `enumerate`"),
+        ("of = 'kept'\ncount = 0\nenumerate = 9\nevery = 2", "`every` has no effect"),
+        ("of = 'kept'\nenumerate = 0", "expected 1 to 100000"),
     ] {
-        let found = Scenario::parse("log.toml", &format!("[system]\nname = 'log'\n[images]\n{keys}")).unwrap_err();
+        let found =
+            Scenario::parse("log.toml", &format!("[system]\nname = 'log'\n[crash_states]\n{keys}")).unwrap_err();
         assert!(found.to_string().contains(error), "{found}");
     }
 }

@@ -1,4 +1,4 @@
-//! `[images]` with a role: the node is restarted on each image, and the final workload runs against it.
+//! `[crash_states]` with a role: the node is restarted on each image, and the final workload runs against it.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
@@ -9,13 +9,13 @@ use seedbed::{Report, RunOptions, Scenario};
 use super::images::enumerated;
 use super::store::Store;
 
-const STATES: &str = "count = 0\nstates = 100\n";
+const STATES: &str = "count = 0\nenumerate = 100\n";
 
 /// An answer travels for longer than the disk needs to save its value.
 fn run_with(forgets: &str, more: &str, options: RunOptions) -> Report {
     let text = format!(
         "[system]\nname = 'store'\nforgets = '{forgets}'\n[run]\nmain = '1s'\nmax_down = 'all'\n\
-         [network]\nlatency = {{ constant = '50ms' }}\n[images]\nrole = 'server'\n{more}"
+         [network]\nlatency = {{ constant = '50ms' }}\n[crash_states]\nof = 'server'\n{more}"
     );
     seedbed::run(&Store, &Scenario::parse("store.toml", &text).unwrap(), 1, options).unwrap()
 }
@@ -28,12 +28,12 @@ fn run(forgets: &str, more: &str) -> Report {
 fn a_correct_server_passes_on_all_states_and_the_report_is_of_the_first_execution() {
     static CALLS: AtomicU64 = AtomicU64::new(0);
     let on_image = || _ = CALLS.fetch_add(1, Ordering::Relaxed);
-    let more = "states = 100\n[expect.run]\nops_ok = 4\n'images.complete' = 1";
+    let more = "enumerate = 100\n[expect.run]\nops_ok = 4\n'crash_states.complete' = 1";
     let report = run_with("nothing", more, RunOptions::default().on_progress(on_image));
-    let ([states, ..], opened) = (enumerated(&report), report.counters["images.opened"]);
+    let ([states, ..], opened) = (enumerated(&report), report.counters["crash_states.opened"]);
     assert_eq!((&report.failure, &report.faults, enumerated(&report)), (&None, &vec![], [states, 0, 1]));
     assert!(states > 10 && opened > states && opened == CALLS.load(Ordering::Relaxed), "{states} {opened}");
-    assert_eq!(enumerated(&run("nothing", "states = 10")), [10, 1, 0]);
+    assert_eq!(enumerated(&run("nothing", "enumerate = 10")), [10, 1, 0]);
 }
 
 #[test]
@@ -42,16 +42,16 @@ fn each_bug_is_found_without_a_fault() {
         let report = run(forgets, STATES);
         let failure = report.failure.as_ref().expect(forgets);
         assert_eq!((&*failure.signature, enumerated(&report)[2]), ("linearizable", 0));
-        assert!(failure.explanation.contains("after a restart of server-0 on the image of 0."), "{failure:?}");
+        assert!(failure.explanation.contains("after a restart of server-0 on the crash state at 0."), "{failure:?}");
     }
-    assert!(run("file", "count = 5").failure.unwrap().explanation.contains(", drawn image "));
+    assert!(run("file", "count = 5").failure.unwrap().explanation.contains(", random state "));
     assert_eq!(run("nothing", "count = 5").failure, None);
 }
 
 #[test]
 fn only_the_failing_execution_is_traced_and_it_can_be_frozen() {
     // The first fault is triggered by the loss of power, the second comes after it, and the bound does not suffice.
-    let more = "count = 0\nstates = 14\n\
+    let more = "count = 0\nenumerate = 14\n\
                 [[fault]]\nwhen = { event = 'sim.crashed' }\nfor = '1ms'\ndo = { pause = 'client' }\n\
                 [[fault]]\nat = '250ms'\nfor = '1ms'\ndo = { crash = 'server' }";
     let (sender, records) = mpsc::channel();
@@ -70,7 +70,7 @@ fn only_the_failing_execution_is_traced_and_it_can_be_frozen() {
 fn known_failures_do_not_end_the_search() {
     // The restart on an image is the crash that the bug needs.
     let known = "known = [{ continue_after = 'linearizable', needs = { crash = 1 } }]";
-    let report = run("file", &format!("count = 0\nstates = 300\n[expect]\n{known}"));
+    let report = run("file", &format!("count = 0\nenumerate = 300\n[expect]\n{known}"));
     assert_eq!((&report.failure, report.known.len(), enumerated(&report)[2]), (&None, 1, 1));
     assert_eq!(report.counters["known:linearizable"], 1);
 }

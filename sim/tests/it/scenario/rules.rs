@@ -371,33 +371,34 @@ fn a_fault_that_finds_nobody_does_not_happen() {
 }
 
 #[test]
-fn buggify_needs_leave_and_planted_bugs_need_to_be_asked_for() {
+fn failpoints_need_leave_and_planted_bugs_need_to_be_asked_for() {
     let counts = |run_table: &str, planted: &[&str]| -> BTreeMap<&str, Vec<u64>> {
         let scenario = scenario("", run_table, "");
         let planted: Vec<String> = planted.iter().map(|&name| name.to_owned()).collect();
         let counters = |seed| run(&scenario, seed, RunOptions::default().planted(&planted)).counters;
         let all_counters: Vec<_> = (0..40).map(counters).collect();
         let of = |name: &str| all_counters.iter().map(|counters| counters.get(name).copied().unwrap_or(0)).collect();
-        BTreeMap::from([("buggify", of("buggify.fired")), ("planted", of("planted"))])
+        BTreeMap::from([("failpoints", of("failpoints.fired")), ("planted", of("planted"))])
     };
     let plain = counts("", &["toy.other"]);
     assert!(plain.values().flatten().all(|count| *count == 0), "{plain:?}");
-    let allowed = counts("buggify = true", &["toy.wrong-echo"]);
+    let allowed = counts("failpoints = true", &["toy.wrong-echo"]);
     // Enabled in a quarter of the runs, and then fired in a quarter of some 90 beats.
-    let on = allowed["buggify"].iter().filter(|count| **count > 0).count();
+    let on = allowed["failpoints"].iter().filter(|count| **count > 0).count();
     assert!((4..=18).contains(&on), "{allowed:?}");
-    assert!(allowed["buggify"].iter().all(|count| *count == 0 || (8..60).contains(count)), "{allowed:?}");
+    assert!(allowed["failpoints"].iter().all(|count| *count == 0 || (8..60).contains(count)), "{allowed:?}");
     assert!(allowed["planted"].iter().all(|count| *count > 0), "{allowed:?}");
 }
 
 #[test]
-fn the_heal_ends_buggify() {
+fn the_heal_ends_failpoints() {
     let mut enabled = 0;
     for seed in 0..20 {
         // On this network the final workload takes more than a second, some thirty beats.
-        let (records, _) = recorded_with(seed, "", "buggify = true", "[network]\nlatency = { constant = \"300ms\" }");
+        let (records, _) =
+            recorded_with(seed, "", "failpoints = true", "[network]\nlatency = { constant = \"300ms\" }");
         let heal = records.iter().position(|record| record.kind == Kind::Phase && record.text == "heal").unwrap();
-        let fired = |records: &[Record]| records.iter().filter(|of| of.text == "buggify toy.late-beat").count();
+        let fired = |records: &[Record]| records.iter().filter(|of| of.text == "failpoint toy.late-beat").count();
         assert_eq!(fired(&records[heal..]), 0, "seed {seed}");
         assert!(events(&records[heal..], "toy.beat").len() > 20, "seed {seed}");
         enabled += u32::from(fired(&records[..heal]) > 8);

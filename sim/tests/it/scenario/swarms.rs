@@ -128,7 +128,7 @@ impl System for Idle {
 
 /// The keys that are on by default.
 const DEFAULTS: [&str; 8] =
-    ["power_losses", "kills", "pauses", "partitions", "bad_links", "slow_disks", "disk_errors", "crash_points"];
+    ["crashes", "kills", "pauses", "partitions", "bad_links", "slow_disks", "disk_errors", "crash_states"];
 
 fn text(system: &str, swarm: &str) -> String {
     format!("[system]\nname = 'idle'\n{system}\n[swarm]\n{swarm}")
@@ -248,7 +248,7 @@ fn keys_that_go_together_are_drawn_together_and_decide_the_faults() {
 #[test]
 fn each_key_has_its_own_kinds_of_fault() {
     for (key, value, expected) in [
-        ("power_losses", "true", &["crash"][..]),
+        ("crashes", "true", &["crash"][..]),
         ("kills", "true", &["kill"]),
         ("pauses", "true", &["pause", "slow_cpu"]),
         ("partitions", "true", &["isolate", "one_way", "partition", "ring"]),
@@ -274,8 +274,8 @@ fn each_key_has_its_own_kinds_of_fault() {
 #[test]
 fn a_target_limits_a_kind_of_fault_to_its_nodes() {
     for (key, value, expected) in [
-        ("power_losses", "true", &["server", "cache"][..]),
-        ("power_losses", "'cache'", &["cache"]),
+        ("crashes", "true", &["server", "cache"][..]),
+        ("crashes", "'cache'", &["cache"]),
         ("pauses", "true", &["server", "cache", "client"]),
         ("client_restarts", "true", &["client"]),
     ] {
@@ -307,10 +307,9 @@ fn some_runs_have_no_faults_and_all_durations_follow_the_timeout() {
 }
 
 #[test]
-fn crash_points_find_a_missing_sync_without_any_fault() {
-    let fails = |forgets: &str, crash_points: bool, seed| {
-        let swarm =
-            only("power_losses", "true").replace("crash_points = false", &format!("crash_points = {crash_points}"));
+fn crash_states_find_a_missing_sync_without_any_fault() {
+    let fails = |forgets: &str, crash_states: bool, seed| {
+        let swarm = only("crashes", "true").replace("crash_states = false", &format!("crash_states = {crash_states}"));
         let text = format!("[system]\nname = 'store'\nforgets = '{forgets}'\n[run]\nmax_down = 0\n[swarm]\n{swarm}");
         let scenario = Scenario::parse("store.toml", &text).unwrap();
         seedbed::run(&Store, &scenario, seed, RunOptions::default()).unwrap().outcome == Outcome::Fail
@@ -326,10 +325,10 @@ fn a_restart_on_an_image_spares_the_last_copy_in_memory() {
     let opened = |is_protected: bool| {
         let text = format!(
             "[system]\nname = 'idle'\nis_protected = {is_protected}\n[run]\nmain = '1s'\n\
-             [images]\nrole = 'cache'\nstates = 5"
+             [crash_states]\nof = 'cache'\nenumerate = 5"
         );
         let report = seedbed::run(&Idle, &Scenario::parse("idle.toml", &text).unwrap(), 0, RunOptions::default());
-        report.unwrap().counters.contains_key("images.opened")
+        report.unwrap().counters.contains_key("crash_states.opened")
     };
     assert_eq!([opened(false), opened(true)], [true, false]);
 }

@@ -218,7 +218,7 @@ fn run(defect: &str, more: &str) -> Report {
 fn run_with(defect: &str, keys: &str, more: &str) -> Report {
     let text = format!(
         "system = {{ name = \"fragile\", defect = \"{defect}\" }}\n\
-         run = {{ setup = \"1s\", main = \"1s\", quiet = \"2s\"{keys} }}\n{more}\n"
+         run = {{ setup_timeout = \"1s\", main = \"1s\", quiet = \"2s\"{keys} }}\n{more}\n"
     );
     let scenario = Scenario::parse("fragile.toml", &text).unwrap_or_else(|error| panic!("{error}"));
     seedbed::run(&Fragile, &scenario, 1, RunOptions::default()).unwrap_or_else(|error| panic!("{defect}: {error}"))

@@ -97,7 +97,7 @@ impl Newest {
     }
 }
 
-/// The invariant, and the check of crash images: see the table in the crate's documentation.
+/// The invariant, and the check of crash states: see the table in the crate's documentation.
 #[derive(Clone, Default)]
 pub struct Durability {
     /// Each attempted transaction, with the transactions that were visible when it began.
@@ -140,7 +140,7 @@ impl Durability {
         }
     }
 
-    /// Judges what an engine has recovered from a crash image.
+    /// Judges what an engine has recovered from a crash state.
     pub fn judge_image(mut self, recovered: Result<Read, Violation>) -> Result<(), Violation> {
         let verdict = recovered.and_then(|read| self.judge(&Vec::from_iter(self.durable.numbers()), &read));
         self.blame(node::this(), verdict)

@@ -21,7 +21,7 @@
 //! | `durability:reappeared` | a clean close and an open bring back a transaction that was absent before |
 //! | `durability:open:TEXT`, and likewise for `commit`, `read`, `maintain`, `close` | the call failed, though no disk operation has failed since the open began |
 //! | `durability:after-failed-sync:...` | one of the above, in a run with a failed sync; few engines promise anything then, but the cause may be another |
-//! | `recovery:...` | one of the above, in a crash image |
+//! | `recovery:...` | one of the above, in a crash state |
 //! | `liveness:final` | the database does not answer after the faults have ended |
 //!
 //! A failed commit may or may not take effect, but only atomically. After injected corruption or a lost write, only a

@@ -19,13 +19,13 @@ pub(crate) enum Section {
     Run,
     Network,
     Disk,
-    Images,
+    CrashStates,
 }
 
 impl Section {
     /// All of them, in the order of the file.
     pub(crate) const ALL: [Section; 5] =
-        [Section::System, Section::Run, Section::Network, Section::Disk, Section::Images];
+        [Section::System, Section::Run, Section::Network, Section::Disk, Section::CrashStates];
 
     /// The values that its settings have by default.
     fn defaults(self, entry: &Entry<'_>) -> Table {
@@ -34,7 +34,7 @@ impl Section {
             Section::Run => Table::try_from(RunTable::default()).ok(),
             Section::Network => Table::try_from(LinkConfig::default()).ok(),
             Section::Disk => Table::try_from(DiskConfig::default()).ok(),
-            Section::Images => None,
+            Section::CrashStates => None,
         };
         defaults.unwrap_or_default()
     }
@@ -125,7 +125,7 @@ impl Case {
             Section::Run => &self.file.run,
             Section::Network => &self.file.network,
             Section::Disk => &self.file.disk,
-            Section::Images => &self.file.images,
+            Section::CrashStates => &self.file.crash_states,
         }
     }
 
@@ -135,7 +135,7 @@ impl Case {
             Section::Run => &mut self.file.run,
             Section::Network => &mut self.file.network,
             Section::Disk => &mut self.file.disk,
-            Section::Images => &mut self.file.images,
+            Section::CrashStates => &mut self.file.crash_states,
         }
     }
 

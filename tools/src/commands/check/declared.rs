@@ -92,7 +92,7 @@ mod tests {
         let probes = [
             site(ProbeKind::Planted, "kv.stale", "ours::kv", 3),
             site(ProbeKind::Planted, "kv.stael", "ours::server", 2),
-            site(ProbeKind::Buggify, "kv.slow", "ours::server", 1),
+            site(ProbeKind::Failpoint, "kv.slow", "ours::server", 1),
             site(ProbeKind::Planted, "other.bug", "theirs", 7),
         ];
         let [problem] = &undeclared(&probes, &["kv.stale", "kv.lost"])[..] else { panic!("one") };

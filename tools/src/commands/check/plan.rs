@@ -84,7 +84,7 @@ fn line(preview: &Preview<'_>) -> serde_json::Value {
         "type": "plan",
         "scenario": loaded.scenario.path(),
         "seed": seed,
-        "setup_ns": plan.run.setup.nanos(),
+        "setup_timeout_ns": plan.run.setup_timeout.nanos(),
         "main_begins_ns": begins,
         "main_ns": plan.run.main.nanos(),
         "quiet_ns": plan.run.quiet.nanos(),
@@ -92,7 +92,7 @@ fn line(preview: &Preview<'_>) -> serde_json::Value {
         "run": plan.run,
         "network": plan.network.get_ref(),
         "disk": plan.disk,
-        "images": plan.images,
+        "crash_states": plan.crash_states,
         "workloads": plan.workloads,
         "draws": draws,
         "timeline": planned.iter().map(each).collect::<Vec<_>>(),
@@ -111,7 +111,7 @@ fn human(preview: &Preview<'_>) -> String {
         _ => format!("for {}", plan.run.main),
     };
     let mut text = run::header(loaded, seed, &[]) + &run::draws(&plan.draws) + "\n";
-    text += &row("setup", format!("at most {}", plan.run.setup), Phase::Setup);
+    text += &row("setup", format!("at most {}", plan.run.setup_timeout), Phase::Setup);
     text += &row("main", main_length, Phase::Main);
     text += &rules(planned);
     text += &row("quiet", format!("at most {}", plan.run.quiet), Phase::Final);

@@ -47,7 +47,7 @@ impl<'a> System<'a> {
             ("operations", system.ops.clone()),
             ("messages", system.messages.iter().map(|&name| name.to_owned()).collect()),
             ("checks", system.checks.clone()),
-            ("failpoints", system.buggify.iter().map(|&name| name.to_owned()).collect()),
+            ("failpoints", system.failpoints.iter().map(|&name| name.to_owned()).collect()),
         ];
         for (title, names) in lists.into_iter().filter(|(_, names)| !names.is_empty()) {
             text += &text::list(width, title, LIST_COLUMN, names, ", ");

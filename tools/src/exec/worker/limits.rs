@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// The limits that were asked for; `None` stands for the default.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Limits {
-    /// The CPU time of a run, and of each of its crash images.
+    /// The CPU time of a run, and of each of its crash states.
     pub timeout: Option<Duration>,
     /// The memory of a worker.
     pub memory: Option<Memory>,

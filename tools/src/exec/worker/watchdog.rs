@@ -32,7 +32,7 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(20);
 
 static IS_RESTART_REQUESTED: AtomicBool = AtomicBool::new(false);
 
-/// Resets the time that the current run has used. It is called for each crash image, which has a time limit of its own,
+/// Resets the time that the current run has used. It is called for each crash state, which has a time limit of its own,
 /// and while the run waits for a forked child, which is limited separately.
 pub(super) fn restart_account() {
     IS_RESTART_REQUESTED.store(true, Ordering::Relaxed);

@@ -23,7 +23,7 @@ impl Case {
 }
 
 fn states(bound: u64) -> String {
-    format!("[images]\nrole = 'server'\ncount = 0\nstates = {bound}\n")
+    format!("[crash_states]\nof = 'server'\ncount = 0\nenumerate = {bound}\n")
 }
 
 impl Ended {
@@ -41,8 +41,8 @@ fn replay_and_sweep_say_whether_all_states_were_opened() {
         (
             "nothing",
             5,
-            "not exhaustive: there are more than `states` or the disk allows",
-            "not exhaustive in 2 of 2 runs, 2 had more than `states` or the disk allows",
+            "not exhaustive: there are more than `enumerate` or the disk allows",
+            "not exhaustive in 2 of 2 runs, 2 had more than `enumerate` or the disk allows",
         ),
         ("file", 300, "not exhaustive: a failure ended the search", "not exhaustive in 2 of 2 runs"),
     ] {
@@ -64,7 +64,7 @@ fn a_failure_after_a_restart_is_shrunk_explained_and_frozen() {
     let case = Case::new("directory", &(states(100) + fault));
     case.dst("shrink @/store.toml 1 -o @/small.toml").expect(Exit::Passed);
     let small = std::fs::read_to_string(case.0.path().join("small.toml")).unwrap();
-    assert!(small.contains("[images]") && !small.contains("[[fault]]"), "{small}");
+    assert!(small.contains("[crash_states]") && !small.contains("[[fault]]"), "{small}");
     let story = case.dst("explain @/small.toml --text").expect(Exit::Passed).out;
     assert!(story.contains("server-0's disk: crash lost") && story.contains(" (point "), "{story}");
     let first = case.dst("replay @/store.toml 1 --freeze @/frozen.toml --json").expect(Exit::BugFound).last();
@@ -130,7 +130,7 @@ fn a_sweep_claims_nothing_that_its_own_seeds_refute() {
 
 #[test]
 fn a_missing_sync_of_the_file_is_seen_on_all_and_each_can_be_replayed() {
-    for tables in [CRASH, &states(100), "[images]\nrole = 'server'\n"] {
+    for tables in [CRASH, &states(100), "[crash_states]\nof = 'server'\n"] {
         let case = Case::new("file", tables);
         let (failure, run) = case.failure();
         let others = failure["file_systems"]["others"].as_array().unwrap();

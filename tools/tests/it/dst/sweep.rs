@@ -327,12 +327,16 @@ fn known_failures_are_counted() {
     knowing("known = ['panic']", "sweep @ --seeds 4").expect(Exit::BugFound);
     for key in ["signature", "continue_after"] {
         let entry = |more: &str| format!("known = [{{ {key} = 'linearizable', {more} }}]");
-        for met in ["needs = { ops_ok = 1, crash = { max = 0 } }", "with = { 'run.buggify' = false }", "rate = 0.9"] {
+        for met in ["needs = { ops_ok = 1, crash = { max = 0 } }", "with = { 'run.failpoints' = false }", "rate = 0.9"]
+        {
             knowing(&entry(met), "sweep @ --seeds 12").expect(Exit::Passed);
         }
         for (unmet, said) in [
             ("needs = { crash = 1 }", "the known one needs `crash` at least 1 time, but this run has 0"),
-            ("with = { 'run.buggify' = true }", "the known one needs `run.buggify` = true, but this run has false"),
+            (
+                "with = { 'run.failpoints' = true }",
+                "the known one needs `run.failpoints` = true, but this run has false",
+            ),
         ] {
             let replay = knowing(&entry(unmet), "replay @/s.toml 0").expect(Exit::BugFound);
             assert!(replay.out.contains(said), "{}", replay.out);

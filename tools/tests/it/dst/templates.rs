@@ -248,7 +248,7 @@ fn a_client_that_restarts_writes_no_value_again() {
 
 #[test]
 fn a_swarm_draws_the_operations_and_restarts_the_clients() {
-    let swarm = "[swarm]\ntimeout = '100ms'\npower_losses = false\nkills = false\n";
+    let swarm = "[swarm]\ntimeout = '100ms'\ncrashes = false\nkills = false\n";
     let scenario = lists("", "", &format!("get = {GET}\nput = {PUT}\nappend = {PUSH}")) + swarm;
     on(&scenario, &format!("sweep FILE --seeds {:?}", seeds::sample(3, 30))).expect(Exit::Passed);
     seeds::find("client.restarted", 30, |seed| {

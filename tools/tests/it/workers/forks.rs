@@ -181,7 +181,7 @@ fn no_child_outlives_a_sweep_that_is_killed() {
 #[test]
 fn crash_images_from_forks_equal_those_from_the_start() {
     for (mode, code) in [("sync", 0), ("lazy", 1)] {
-        let directory = store(mode, "main = '300ms'\n[images]\nrole = 'server'\ncount = 0\nstates = 12\n");
+        let directory = store(mode, "main = '300ms'\n[crash_states]\nof = 'server'\ncount = 0\nenumerate = 12\n");
         let (ended, [_, forks, _]) = count_processes(&directory, "sweep . --seeds 3 --jobs 1 --verify --json");
         let summary: Value = ended.expect(code).summary();
         assert!(forks > 0 && summary["nondeterministic"] == 0, "{forks} {summary}");

@@ -1,4 +1,4 @@
-//! The crash image: the contents of a node's disk if it lost power now.
+//! The crash state: the contents of a node's disk if it lost power now.
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;

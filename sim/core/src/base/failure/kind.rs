@@ -103,7 +103,7 @@ pub enum FailureKind {
         /// The name of the check.
         check: String,
     },
-    /// `images:nondeterministic`: a second execution did not reach the crash point that the first one had found.
+    /// `crash_states:nondeterministic`: a second execution did not reach the crash point that the first one had found.
     MissedCrashPoint,
     /// `process:HOW`: the run ended or hung the process that executed it.
     Process(ProcessEnd),
@@ -293,7 +293,7 @@ impl Display for FailureKind {
             Self::Vacuous(requirement) => write!(f, "{VACUOUS}:{requirement}"),
             Self::Undecided { check } => write!(f, "unknown:{check}"),
             Self::CheckError { check } => write!(f, "check-error:{check}"),
-            Self::MissedCrashPoint => f.write_str("images:nondeterministic"),
+            Self::MissedCrashPoint => f.write_str("crash_states:nondeterministic"),
             Self::Process(how) => write!(f, "process:{how}"),
             Self::Limit(Limit::Time) => f.write_str("unknown:timeout"),
             Self::Limit(Limit::Memory) => f.write_str("unknown:out-of-memory"),

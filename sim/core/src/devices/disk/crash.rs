@@ -13,7 +13,7 @@
 //! Only appended data survives piecemeal. Where the length survives without the data, a file shows zeros, garbage, or
 //! stale bytes of the disk (Pillai et al., "All File Systems Are Not Created Equal", OSDI 2014).
 //!
-//! The outcome is drawn first and applied separately, so crashes and crash images share one decision.
+//! The outcome is drawn first and applied separately, so crashes and crash states share one decision.
 
 use super::content::{Content, Damage};
 use super::draws::{CrashDraws, Mode, Subject};

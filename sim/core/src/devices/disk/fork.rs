@@ -1,4 +1,4 @@
-//! A crash image as a disk of its own. It shares all clean pages with the original.
+//! A crash state as a disk of its own. It shares all clean pages with the original.
 
 use std::collections::BTreeMap;
 

@@ -95,7 +95,7 @@ impl Inode {
         Metadata { inode: self.number, len, allocated: content.allocated(), links: self.links.get(), attributes }
     }
 
-    /// What a crash image shows, given the bytes that are left: for a symbolic link, its target.
+    /// What a crash state shows, given the bytes that are left: for a symbolic link, its target.
     pub(super) fn in_image(&self, mut bytes: Pages) -> Pages {
         if let Some(target) = &self.target {
             bytes.write(0, target.as_bytes());

@@ -64,7 +64,7 @@ pub(crate) use namespace::{DIRECTORY_MODE, Tree};
 use sector::Block;
 use space::Space;
 
-/// Selects how much unsynced data a crash image loses.
+/// Selects how much unsynced data a crash state loses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
     /// All unsynced data is lost. The image may contain old directory entries and data that a different crash would

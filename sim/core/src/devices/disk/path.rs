@@ -82,7 +82,7 @@ pub(crate) fn check_name(name: &str) -> io::Result<()> {
     if exceeds(name, MAX_NAME_LEN) { Err(os_error(libc::ENAMETOOLONG)) } else { Ok(()) }
 }
 
-/// The normalized path, as in a crash image.
+/// The normalized path, as in a crash state.
 pub(crate) fn normal(path: &str) -> String {
     parts(path).collect::<Vec<_>>().join("/")
 }

@@ -1,4 +1,4 @@
-//! Opens crash images with the system's [`ImageCheck`](seedbed_core::check::ImageCheck), after the phases.
+//! Opens crash states with the system's [`ImageCheck`](seedbed_core::check::ImageCheck), after the phases.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -12,7 +12,7 @@ use seedbed_core::world::{self, Crash};
 use super::points::Image;
 use super::{PowerLoss, count};
 use crate::run::phases::Ended;
-use crate::scenario::counters::RECOVERY_IMAGES;
+use crate::scenario::counters::STATES_OF_RECOVERY;
 use crate::system::Opener;
 
 /// Where an image comes from.
@@ -27,7 +27,7 @@ struct Origin<'a> {
 impl Origin<'_> {
     fn describe(&self) -> String {
         let again = self.in_recovery.map(|change| format!(", and again after change {change} of the recovery"));
-        format!("the image of a power loss at {}{}", self.loss.place(), again.unwrap_or_default())
+        format!("the crash state at {}{}", self.loss.place(), again.unwrap_or_default())
     }
 }
 
@@ -49,7 +49,7 @@ impl Ended<'_> {
             self.open(check, origin, disk);
             world::with(|world| world.listeners.disk = None);
             if let Some((change, disk)) = second.take().filter(|_| !world::has_failed()) {
-                *self.counters.entry(RECOVERY_IMAGES.to_owned()).or_default() += 1;
+                *self.counters.entry(STATES_OF_RECOVERY.to_owned()).or_default() += 1;
                 self.open(check, Origin { in_recovery: Some(change), ..origin }, disk);
             }
             opened.push(loss);

@@ -1,4 +1,4 @@
-//! Crash images: the disk contents that a power loss would leave at many points of one run.
+//! Crash states: the disk contents that a power loss would leave at many points of one run.
 //!
 //! | file | contents |
 //! |---|---|
@@ -17,7 +17,7 @@ use seedbed_core::base::seed::Seed;
 use seedbed_core::base::{Counters, NodeId, Stamp};
 use seedbed_core::devices::disk::CrashState;
 
-use crate::scenario::counters::{IMAGE_POINTS, IMAGE_STATES, IMAGES, IMAGES_COMPLETE, IMAGES_CUT};
+use crate::scenario::counters::{CRASH_POINTS, STATES_COMPLETE, STATES_CUT, STATES_ENUMERATED, STATES_OPENED};
 
 /// A power loss at one point of a run, and the disk that it leaves.
 #[derive(Clone)]
@@ -46,7 +46,7 @@ impl PowerLoss {
 
     /// `0.002000000s (point 7, state 2)`
     fn place(&self) -> String {
-        let kind = if self.is_state() { "state" } else { "drawn image" };
+        let kind = if self.is_state() { "state" } else { "random state" };
         format!("{} (point {}, {kind} {})", Stamp(self.at_ns), self.point, self.number)
     }
 }
@@ -64,15 +64,15 @@ struct Enumeration {
 /// Sets the counters for the images that were opened.
 fn count<'a>(opened: impl Iterator<Item = &'a PowerLoss>, enumeration: Option<Enumeration>, counters: &mut Counters) {
     let (all, states) = opened.fold((0, 0), |(all, states), loss| (all + 1, states + u64::from(loss.is_state())));
-    counters.remove(IMAGES);
-    counters.extend((all > 0).then(|| (IMAGES.to_owned(), all)));
+    counters.remove(STATES_OPENED);
+    counters.extend((all > 0).then(|| (STATES_OPENED.to_owned(), all)));
     if let Some(Enumeration { points, states: found, is_cut }) = enumeration {
         let is_complete = !is_cut && found == Some(states);
         let counts = [
-            (IMAGE_POINTS, points),
-            (IMAGE_STATES, states),
-            (IMAGES_CUT, is_cut.into()),
-            (IMAGES_COMPLETE, is_complete.into()),
+            (CRASH_POINTS, points),
+            (STATES_ENUMERATED, states),
+            (STATES_CUT, is_cut.into()),
+            (STATES_COMPLETE, is_complete.into()),
         ];
         counters.extend(counts.map(|(name, count)| (name.to_owned(), count)));
     }

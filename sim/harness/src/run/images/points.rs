@@ -20,7 +20,7 @@ use super::{Enumeration, Leaves, PowerLoss};
 use crate::run::injector::Injector;
 use crate::run::prepare::Run;
 use crate::run::reseed::{Reseed, Stream};
-use crate::scenario::plan::ImagesTable;
+use crate::scenario::plan::CrashStatesTable;
 use crate::system::{Instance, NodeSpec, Opener, Snapshot, of_role};
 
 /// A power loss, with the data that a check needs to open its image.
@@ -41,7 +41,7 @@ enum Task {
 
 /// The points and images of an execution so far.
 pub(in crate::run) struct Points {
-    table: ImagesTable,
+    table: CrashStatesTable,
     task: Task,
     nodes: Vec<NodeId>,
     injector: Rc<Injector>,
@@ -69,18 +69,16 @@ impl Run<'_> {
         reseed: Option<Reseed>,
         strike: Option<Strike>,
     ) -> Option<Rc<Points>> {
-        let table = self.plan.images.clone()?;
-        let (role, task) = match &table.of {
-            Some(check) if !world::with(|world| world.is_checked(check)) => return None,
-            Some(check) => {
-                (self.description.image_checks.get(check), Task::Check(instance.install_image_check(check)?))
-            }
-            None => (table.role.as_ref(), strike.map_or(Task::Note, Task::Strike)),
+        let table = self.plan.crash_states.clone()?;
+        let (role, task) = match self.description.image_checks.get(&table.of) {
+            Some(_) if !world::with(|world| world.is_checked(&table.of)) => return None,
+            Some(role) => (role, Task::Check(instance.install_image_check(&table.of)?)),
+            None => (&table.of, strike.map_or(Task::Note, Task::Strike)),
         };
         let key = |name| Seed(self.seed).key(Purpose::Images, name);
         let reseed = reseed.filter(|reseed| reseed.changes(Stream::Disk));
         let points = Rc::new(Points {
-            nodes: of_role(nodes, role.map(String::as_str)),
+            nodes: of_role(nodes, Some(role)),
             task,
             injector,
             key: key("run"),
@@ -92,12 +90,12 @@ impl Run<'_> {
             has_struck: Cell::new(false),
             forked_for: OnceCell::new(),
             drawn: RefCell::default(),
-            states: table.states.map(|bound| RefCell::new(Sample::new(bound as usize, key("states")))),
+            states: table.enumerate.map(|bound| RefCell::new(Sample::new(bound as usize, key("states")))),
             table,
         });
-        if let Some(check) = &points.table.of {
+        if let Task::Check(_) = points.task {
             points.follow_changes();
-            points.follow_events(check);
+            points.follow_events(&points.table.of);
         }
         Some(points)
     }
@@ -125,7 +123,7 @@ impl Points {
                 this.events.update(|events| events + 1);
                 this.visit_all();
             });
-            world::with(|world| world.listeners.follow(check, "[images]", listener));
+            world::with(|world| world.listeners.follow(check, "[crash_states]", listener));
         }
     }
 
@@ -261,7 +259,7 @@ impl Points {
 
     /// The name of the check that opens the images, if there is one.
     pub(in crate::run) fn check(&self) -> Option<&str> {
-        self.table.of.as_deref()
+        matches!(self.task, Task::Check(_)).then_some(self.table.of.as_str())
     }
 
     /// The images to open, in the order of the run. There are none unless the run `is_sound`.

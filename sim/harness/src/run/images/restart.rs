@@ -115,7 +115,7 @@ impl PowerLoss {
     pub(in crate::run) fn miss(&self) {
         let text = format!(
             "a second execution did not reach {}: the run depends on more than its seed, such as a \
-             `static`; `dst sweep --verify` without [images] shows where",
+             `static`; `dst sweep --verify` without [crash_states] shows where",
             self.place()
         );
         world::with(|world| world.fail(Failure::new(FailureKind::MissedCrashPoint, world.kernel.now, text)));
@@ -126,16 +126,16 @@ impl PowerLoss {
         let node = world::with(|world| world.name_of(self.node));
         let Report { failure, later_failures, declared, known, vacuous, faults, .. } = report;
         for failure in failure.iter_mut().chain(later_failures).chain(declared).chain(known).chain(vacuous) {
-            failure.explanation += &format!("\nafter a restart of {node} on the image of {}", self.place());
+            failure.explanation += &format!("\nafter a restart of {node} on the crash state at {}", self.place());
         }
-        faults.push(format!("{} [images]: crash {node}", self.place()));
+        faults.push(format!("{} [crash_states]: crash {node}", self.place()));
     }
 }
 
 impl Run<'_> {
-    /// Whether the run has crash images, and no check that opens them.
+    /// Whether the run has crash states, and no check that opens them.
     pub(in crate::run) fn restarts_on_images(&self) -> bool {
-        self.plan.images.as_ref().is_some_and(|images| images.of.is_none())
+        self.plan.crash_states.as_ref().is_some_and(|table| !self.description.image_checks.contains_key(&table.of))
     }
 
     /// Executes the run, and then once for each image, up to the first that fails. The result is of that execution,

@@ -12,7 +12,7 @@
 //! from a failed fork to a child that hangs, the run is simply made from its start, which also diagnoses it.
 //!
 //! This file has the worker's side. `origin` says which runs begin in the same way, and `process` has the code that
-//! runs on the thread of a run. Crash images [fork](super::images::restart) too, but keep no process between runs.
+//! runs on the thread of a run. Crash states [fork](super::images::restart) too, but keep no process between runs.
 
 mod origin;
 mod process;
@@ -151,7 +151,7 @@ impl Snapshots {
 impl Run<'_> {
     /// Whether a snapshot could save it its setup.
     pub(super) fn has_snapshots(&self) -> bool {
-        self.description.allows_snapshots && self.worker.snapshots.is_some() && self.plan.images.is_none()
+        self.description.allows_snapshots && self.worker.snapshots.is_some() && self.plan.crash_states.is_none()
     }
 
     /// Makes the run from a snapshot, if there is one that fits.

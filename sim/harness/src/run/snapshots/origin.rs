@@ -30,9 +30,9 @@ pub(super) enum Moment {
 }
 
 impl Origin {
-    /// The beginning that a run could share. A run with crash images has none, since those depend on all of its plan.
+    /// The beginning that a run could share. A run with crash states has none, since those depend on all of its plan.
     pub(super) fn of(run: &Run<'_>) -> Option<Origin> {
-        if run.plan.images.is_some() {
+        if run.plan.crash_states.is_some() {
             return None;
         }
         // The plan already has the model of the file system.
@@ -91,7 +91,7 @@ fn setup_of(plan: &Plan) -> String {
         expect,
         frozen,
         faults: _,
-        images: _,
+        crash_states: _,
         description: _,
         swarm: _,
         replay: _,
@@ -101,7 +101,8 @@ fn setup_of(plan: &Plan) -> String {
     let RunTable { main, quiet, max_down, restart_budget, .. } = RunTable::default();
     let run = RunTable { main, quiet, max_down, restart_budget, ..run.clone() };
     let workloads = Vec::from_iter(workloads.iter().filter(|workload| workload.phase == Phase::Setup));
-    let failpoints = frozen.as_ref().map(|frozen| &frozen.buggify).filter(|names| run.buggify || !names.is_empty());
+    let failpoints =
+        frozen.as_ref().map(|frozen| &frozen.failpoints).filter(|names| run.failpoints || !names.is_empty());
     let parts = (system, &run, network, disk, workloads, expect.harmless_signatures(), failpoints);
     serde_json::to_string(&parts).expect("what was read from TOML can be written as JSON")
 }

@@ -54,8 +54,8 @@ pub struct ScenarioFile {
     pub network: Table,
     /// `[disk]`.
     pub disk: Table,
-    /// `[images]`.
-    pub images: Table,
+    /// `[crash_states]`.
+    pub crash_states: Table,
     /// The entries of `[[workload]]`.
     #[serde(rename = "workload")]
     pub workloads: Vec<WorkloadEntry>,

@@ -33,7 +33,7 @@ impl Display for ScenarioFile {
         add_block(&mut blocks, "[run]", lines(&self.run) + &preemptions.unwrap_or_default());
         add_block(&mut blocks, "[network]", lines(&self.network));
         add_block(&mut blocks, "[disk]", lines(&self.disk));
-        add_block(&mut blocks, "[images]", lines(&self.images));
+        add_block(&mut blocks, "[crash_states]", lines(&self.crash_states));
 
         blocks.extend(self.workloads.iter().map(WorkloadEntry::to_string));
         blocks.extend(self.frozen.as_ref().map(frozen_table));
@@ -110,11 +110,11 @@ impl Serialize for TargetFirst<'_> {
 }
 
 fn frozen_table(frozen: &Frozen) -> String {
-    let Frozen { seed, scenario, planted, buggify, world, processor } = frozen;
+    let Frozen { seed, scenario, planted, failpoints, world, processor } = frozen;
     let mut text = format!("[frozen]\nseed = {seed}\n");
     text += &line("scenario", scenario);
     text += &line("planted", planted);
-    text += &line("buggify", buggify);
+    text += &line("failpoints", failpoints);
     text += &line("world", world);
     if let Some(processor) = processor {
         text += &line("processor", processor);

@@ -16,7 +16,7 @@ use super::bounds::Unit;
 use super::counters::UNAVAILABLE;
 use super::error::{Diagnostic, suggest};
 use super::locate::{Places, key_at, value_at};
-use super::plan::{Every, FaultRule, Plan};
+use super::plan::{CrashStatesTable, Every, FaultRule, Plan};
 use super::recovery::Suppressed;
 use super::swarm;
 use super::target::{Target, Targets};
@@ -33,7 +33,7 @@ fn apply(mut rules: Rules<'_>) -> Vec<Diagnostic> {
     rules.system();
     rules.run();
     rules.properties();
-    rules.images();
+    rules.crash_states();
     rules.workloads();
     rules.names();
     rules.expectations();
@@ -130,7 +130,7 @@ impl Rules<'_> {
     fn run(&mut self) {
         let run = &self.plan.run;
         for (key, time, must_pass) in
-            [("setup", run.setup, false), ("main", run.main, true), ("quiet", run.quiet, true)]
+            [("setup_timeout", run.setup_timeout, false), ("main", run.main, true), ("quiet", run.quiet, true)]
         {
             if must_pass && time.nanos() == 0 {
                 self.report(format!("`{key}` is zero"), self.span(&["run", key]), "expected a duration above zero", "");
@@ -200,26 +200,21 @@ impl Rules<'_> {
         }
     }
 
-    fn images(&mut self) {
-        let Some(images) = &self.plan.images else { return };
-        if images.every == 0 {
-            self.report("`every` is zero", self.span(&["images", "every"]), "expected at least 1", "");
+    fn crash_states(&mut self) {
+        let Some(CrashStatesTable { every, count, enumerate, .. }) = self.plan.crash_states else { return };
+        let [at_every, at_count, at_enumerate] =
+            ["every", "count", "enumerate"].map(|key| self.span(&["crash_states", key]));
+        if every == 0 {
+            self.report("`every` is zero", at_every, "expected at least 1", "");
+        } else if count == 0 && every > 1 {
+            let help = "it applies only to random states; `enumerate` visits every crash point";
+            self.report("`every` has no effect", at_every, "`count` is 0", help);
         }
-        if !(u64::from(images.states.is_none())..=1000).contains(&images.count) {
-            let (title, expected) = (format!("`count` is {}", images.count), "expected 1 to 1000, or 0 with `states`");
-            self.report(title, self.span(&["images", "count"]), expected, "");
+        if !(u64::from(enumerate.is_none())..=1000).contains(&count) {
+            self.report(format!("`count` is {count}"), at_count, "expected 1 to 1000, or 0 with `enumerate`", "");
         }
-        if images.count == 0 && images.every > 1 {
-            let help = "it applies only to random images; `states` visits every crash point";
-            self.report("`every` has no effect", self.span(&["images", "every"]), "`count` is 0", help);
-        }
-        if let Some(states) = images.states.filter(|states| !(1..=100_000).contains(states)) {
-            self.report(format!("`states` is {states}"), self.span(&["images", "states"]), "expected 1 to 100000", "");
-        }
-        if images.of.is_some() == images.role.is_some() {
-            let found = if images.of.is_some() { "both `of` and `role`" } else { "neither `of` nor `role`" };
-            let help = "`of` names a check that opens the images; `role` names the nodes to restart on them";
-            self.report(format!("[images] has {found}"), self.span(&["images", "role"]), "expected one of them", help);
+        if let Some(limit) = enumerate.filter(|limit| !(1..=100_000).contains(limit)) {
+            self.report(format!("`enumerate` is {limit}"), at_enumerate, "expected 1 to 100000", "");
         }
     }
 

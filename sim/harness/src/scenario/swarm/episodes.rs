@@ -13,7 +13,7 @@ impl Generator<'_> {
     /// Draws the episode of the run, if it has one, and makes the main phase long enough for it.
     pub(super) fn choose_episode(&mut self, subject: &Subject<'_>) -> Option<&'static Episode> {
         // A run with all entries is there for its other faults.
-        if self.choices.enables_all_entries() || self.tree.contains_key("images") {
+        if self.choices.enables_all_entries() || self.tree.contains_key("crash_states") {
             return None;
         }
         let given_main: Option<Time> = self.read::<Table>("run")?.remove("main").and_then(|main| main.try_into().ok());

@@ -14,7 +14,7 @@ use crate::system::{Affected, OPERATOR, Swarm};
 /// The kinds of fault by their keys in `[swarm]`, each with whether it affects clients by default.
 fn kinds(swarm: &Swarm) -> [(&'static str, &Affected, bool); 11] {
     [
-        ("power_losses", &swarm.power_losses, false),
+        ("crashes", &swarm.crashes, false),
         ("kills", &swarm.kills, false),
         ("pauses", &swarm.pauses, true),
         ("partitions", &swarm.partitions, true),

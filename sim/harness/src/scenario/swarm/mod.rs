@@ -155,9 +155,9 @@ impl<'a> Generator<'a> {
     /// Adds the keys of `[run]` that the scenario does not have.
     fn add_run(&mut self, subject: &Subject<'_>) -> Option<()> {
         let given: toml::Table = self.read("run")?;
-        let has_failpoints = subject.swarm.failpoints && !subject.description.buggify.is_empty();
+        let has_failpoints = subject.swarm.failpoints && !subject.description.failpoints.is_empty();
         for (key, value) in &subject.template().run {
-            if !given.contains_key(key) && (key != "buggify" || has_failpoints) {
+            if !given.contains_key(key) && (key != "failpoints" || has_failpoints) {
                 let value = self.resolve(&format!("run.{key}"), subject.scaled(value.clone()));
                 self.set("run", key, value);
             }

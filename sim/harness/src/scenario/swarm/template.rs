@@ -35,12 +35,12 @@ pub(super) struct Mix {
     pub with_episode: Value,
 }
 
-/// The settings of the runs that take crash images.
+/// The settings of the runs that take crash states.
 pub(super) struct Images {
     /// The draw that decides whether a run is one of them.
     pub enabled: Value,
     pub main: Value,
-    pub states: Value,
+    pub enumerate: Value,
 }
 
 /// A sequence of faults that takes most of a run.
@@ -160,8 +160,11 @@ impl Keys {
     }
 
     fn into_images(mut self) -> Images {
-        let images =
-            Images { enabled: self.required("enabled"), main: self.required("main"), states: self.required("states") };
+        let images = Images {
+            enabled: self.required("enabled"),
+            main: self.required("main"),
+            enumerate: self.required("enumerate"),
+        };
         self.finish();
         images
     }

@@ -13,7 +13,7 @@ fn frozen() -> Frozen {
         seed: u64::MAX,
         scenario: "scenarios/primary_backup/swarm.toml".to_owned(),
         planted: vec!["pb.stale-read".to_owned()],
-        buggify: Vec::new(),
+        failpoints: Vec::new(),
         world: "00ff".to_owned(),
         processor: None,
     }

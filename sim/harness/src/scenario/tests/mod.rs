@@ -27,12 +27,12 @@ clients = 2
 net = { one_of = ["lan", "wan"] }
 
 [run]
-setup = "5s"
+setup_timeout = "5s"
 main = { draw = ["20s", "40s"] }
 quiet = "10s"
 schedule = "random"
 max_down = "minority"
-buggify = { chance = 0.5 }
+failpoints = { chance = 0.5 }
 
 [network]
 latency = { log_normal = { median = "1ms", p99 = { draw = ["5ms", "50ms"] } } }

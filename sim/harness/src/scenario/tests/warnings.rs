@@ -228,7 +228,7 @@ fn a_setting_that_affects_some_seed_has_no_warning() {
         ),
         format!(
             "{HEADER}{LOAD}[expect.run]\nops_ok = 1\n\"op.get.ok\" = 1\n\"pb.became_primary\" = 1\n\"sim.crashed\" = 1\n\
-             \"fault.missed\" = 1\n\"disk.unsynced_bytes\" = 1\n\"buggify.fired\" = 1\n"
+             \"fault.missed\" = 1\n\"disk.unsynced_bytes\" = 1\n\"failpoints.fired\" = 1\n"
         ),
     ] {
         let findings = findings(&text);

@@ -236,7 +236,7 @@ impl System for Swim {
             // Members have no disks.
             slow_disks: false.into(),
             disk_errors: false.into(),
-            crash_points: false,
+            crash_states: false,
             ..Swarm::default()
         }
     }

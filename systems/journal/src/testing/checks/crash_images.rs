@@ -1,4 +1,4 @@
-//! The check of crash images: a power loss after each operation of the disk, which random crashes would never cover.
+//! The check of crash states: a power loss after each operation of the disk, which random crashes would never cover.
 
 use std::rc::Rc;
 

@@ -33,7 +33,7 @@ use steps::Steps;
 const MARGIN: Duration = Duration::from_millis(100);
 
 /// The help for an error that more time may cure.
-pub(super) const MORE_TIME: &str = "if the servers are just slow, raise `setup` in [run]";
+pub(super) const MORE_TIME: &str = "if the servers are just slow, raise `setup_timeout` in [run]";
 
 /// The time by which the setup must have finished. If a scenario lists the workload `ready` in another phase, it gets
 /// ten seconds, as the setup phase does by default.

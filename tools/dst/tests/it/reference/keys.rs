@@ -49,7 +49,7 @@ const SECTIONS: [Section; 12] = [
     section("LinkConfig", "`[network]`", "table", "[Network](scenarios/network.md)"),
     section("Latency", "Latencies", "latency", "[Latency distributions](scenarios/network.md#latency-distributions)"),
     section("DiskConfig", "`[disk]`", "table", "[Disk](scenarios/disk.md)"),
-    section("ImagesTable", "`[images]`", "table", "[Crash images](scenarios/images.md)"),
+    section("CrashStatesTable", "`[crash_states]`", "table", "[Crash states](scenarios/crash-states.md)"),
     section("WorkloadTable", "`[[workload]]`", "table", "[Workloads](scenarios/workload.md)"),
     section("FaultRule", "`[[fault]]`", "table", "[Faults](scenarios/fault.md)"),
     section("Action", "Kinds of fault", "fault", "[Kinds of fault](scenarios/fault.md#kinds-of-fault)"),
