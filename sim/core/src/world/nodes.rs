@@ -58,6 +58,8 @@ pub struct Node {
     pub main: Option<RoleMain>,
     /// Whether a panic restarts the node instead of failing the run.
     pub is_supervised: bool,
+    /// Whether its programs handle their own panics.
+    pub allows_panics: bool,
     /// Why a supervisor has last had to restart it.
     pub last_exit: Option<String>,
     pub sockets: Sockets,
@@ -120,6 +122,7 @@ impl World {
             groups: vec![group],
             main: None,
             is_supervised: false,
+            allows_panics: false,
             last_exit: None,
             sockets: Sockets::default(),
             net_stack: NetStack::default(),

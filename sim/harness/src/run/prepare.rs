@@ -174,6 +174,7 @@ impl<'a> Run<'a> {
                 }
                 let is_server = !is_client && node.role != OPERATOR;
                 world.node(id).is_supervised = is_server && plan.run.panics == Panics::Restart;
+                world.node(id).allows_panics = plan.run.panics == Panics::Allow;
             }
             world.coverage = self.worker.coverage.then(|| Coverage::new(nodes.len()));
             world.host.code_meter.clone_from(&self.worker.code_meter);

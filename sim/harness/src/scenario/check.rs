@@ -14,7 +14,7 @@ use super::error::{Diagnostic, ScenarioError, nearest, suggest};
 use super::locate::{Item, Places};
 use super::max_down::MaxDown;
 use super::parse::Scenario;
-use super::plan::{CrashStatesTable, Plan, What, WorkloadTable};
+use super::plan::{CrashStatesTable, Panics, Plan, What, WorkloadTable};
 use super::target::{Target, Targets, ZONES};
 use super::translate::diagnostic;
 use super::when::{Awaited, MessagePattern, When};
@@ -68,6 +68,7 @@ pub(super) fn unknown_names(
         }
     }
     names.crash_states(plan);
+    names.panics(plan.run.panics);
     names.max_down(&plan.run.max_down);
     for listed in plan.run.preemptions.iter().flatten() {
         names.preempted_node(&listed.on);
@@ -173,6 +174,15 @@ impl Names<'_> {
             let problem = Diagnostic::error("no workload reads the data after a restart on a crash state").at(place);
             let help = "add a [[workload]] with `phase = \"final\"` that reads all data";
             self.report(problem.label("needs a final workload, found none").help(help));
+        }
+    }
+
+    fn panics(&mut self, panics: Panics) {
+        if panics == Panics::Allow && self.description.executables.is_empty() {
+            let place = self.places.find(&(0..usize::MAX), |item| item == Item::Key("panics")).unwrap_or(0..0);
+            let problem = Diagnostic::error("`panics = \"allow\"` has no effect").at(place);
+            let label = format!("`{}` runs no programs", self.description.name);
+            self.report(problem.label(label).help("use \"restart\" to let a run continue after a native node panics"));
         }
     }
 

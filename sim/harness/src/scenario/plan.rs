@@ -242,7 +242,8 @@ pub struct RunTable {
     pub restart_budget: Option<u64>,
     /// Whether to skip faults that would destroy the last copy of data that the system declares as protected.
     pub protect: bool,
-    /// What happens when the system's code panics. A panic on a client or an operator always fails the run.
+    /// What happens when the system's code panics: the run fails, the server is restarted, or programs handle their own
+    /// panics. Only servers are restarted, so a panic on a client or an operator still fails the run.
     pub panics: Panics,
     /// The number of zones. The n-th node of each group is in zone n modulo this number.
     pub zones: u16,
@@ -304,6 +305,9 @@ pub enum Panics {
     Fail,
     /// The node's process is killed, and a supervisor restarts it 100 ms later.
     Restart,
+    /// Programs handle their own panics. A Rust or Go panic or an uncaught Java exception is ordinary output, and the
+    /// crash of a child process is left to its parent.
+    Allow,
 }
 
 /// `[crash_states]`: the disk contents that a power loss could leave. Each state is either opened by a check of the

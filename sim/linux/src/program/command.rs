@@ -193,7 +193,8 @@ impl Program {
     ///
     /// Use this method for a program that handles its own panics, such as a libtest executable. A panic is then treated
     /// as ordinary output, and the outcome depends on what follows it: exit code 101, an abort, or nothing. Likewise,
-    /// if a child process aborts or faults, its parent is responsible for handling that.
+    /// if a child process aborts or faults, its parent is responsible for handling that. A scenario does the same for
+    /// all programs with `panics = "allow"`.
     pub fn allow_panics(mut self) -> Program {
         self.0.allows_panics = true;
         self
@@ -276,6 +277,7 @@ impl Program {
         let Executables { paths, directory, root, unread, modified, links, runnable, unlisted } =
             Executables::provided();
         self.0.root = Root { copy: root, directory, unread, modified, links, runnable, unlisted };
+        self.0.allows_panics |= world::with(|world| world.node(world.kernel.here()).allows_panics);
         let name = self.0.name.clone();
         let process = self.find_executables(&paths).and_then(|()| exec::spawn(self.0));
         Child(loaded_or_fail(&name, process))

@@ -404,7 +404,7 @@ fn the_schema_has_its_keys() {
 fn a_panic_of_any_thread_fails_the_node_unless_it_is_allowed() {
     let panicking = format!("{}{REDIS}", CACHE.replace("[\"cache\"]", "[\"panics\", \"thread\"]"));
     assert_has(&start_error(&panicking), &[":panic:src/bin/subject/panics.rs with"]);
-    assert_has(&start_error(&panicking.replace("publish", "allow_panics = true\npublish")), &[":exit-0 with"]);
+    assert_has(&start_error(&panicking.replace("[run]", "[run]\npanics = 'allow'")), &[":exit-0 with"]);
 }
 
 #[test]

@@ -236,9 +236,6 @@ impl Params {
         for (cause, text) in &role.exit_causes {
             program = program.exit_cause(cause, text);
         }
-        if role.allow_panics {
-            program = program.allow_panics();
-        }
         if role.restart_on_exit {
             program = program.restart_on_exit();
         }

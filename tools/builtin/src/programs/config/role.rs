@@ -71,10 +71,6 @@ pub(crate) struct Role {
     /// text, the name is appended to the failure's signature.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub exit_causes: BTreeMap<String, String>,
-    /// Whether to treat a Rust or Go panic, or an uncaught Java exception, as ordinary output. By default, one in any
-    /// thread or task fails the node.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub allow_panics: bool,
     /// Whether to restart the server 100 ms after it exits, as a supervisor would. A panic, a fatal signal or an
     /// exit with one of the `exit_causes` still fails the run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -351,10 +347,6 @@ impl Role {
 
     /// The first key that is set and applies only to a role with an executable.
     fn key_of_programs(&self) -> Option<&'static str> {
-        first_set([
-            ("args", !self.args.is_empty()),
-            ("publish", !self.publish.is_empty()),
-            ("allow_panics", self.allow_panics),
-        ])
+        first_set([("args", !self.args.is_empty()), ("publish", !self.publish.is_empty())])
     }
 }
