@@ -96,9 +96,9 @@ pub(super) fn find(tree: &ProcessTree, path: &str) -> Option<Result<Found>> {
 /// Returns `None` if it is none of these, and `Some(Err(_))` if it is in a mount but cannot be found there.
 pub(super) fn look_up(tree: &ProcessTree, path: &str) -> Option<Result<Resolved>> {
     let program = &tree.program;
-    if let Some((_, text)) = program.files.iter().rfind(|(at, _)| normalize(at) == path) {
-        let mut file = ReadOnly::generated(path, text.clone());
-        if text.starts_with("#!") {
+    if let Some((_, contents)) = program.files.iter().rfind(|(at, _)| normalize(at) == path) {
+        let mut file = ReadOnly::generated(path, contents.clone());
+        if contents.starts_with(b"#!") {
             file.metadata.attributes.mode |= 0o111;
         }
         return Some(Ok(Resolved::File(file)));

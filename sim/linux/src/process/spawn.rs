@@ -28,7 +28,7 @@ pub(crate) struct Spawn {
     /// The working directory, if it is not the root.
     pub directory: Option<String>,
     /// Read-only files: the absolute path and the text of each.
-    pub files: Vec<(String, String)>,
+    pub files: Vec<(String, Vec<u8>)>,
     /// Ports for which a bind to loopback is a bind to all addresses.
     pub published: Vec<u16>,
     pub cpus: usize,

@@ -127,11 +127,11 @@ impl Program {
         self
     }
 
-    /// Provides a read-only file with the given text at the absolute path `at`, along with its parent directories. The
-    /// file is not stored on the disk, so faults do not affect it. Writes to it fail with `EROFS`. If the text begins
-    /// with `#!`, the file is executable.
-    pub fn file(mut self, at: &str, text: impl ToString) -> Program {
-        self.0.files.push((at.to_owned(), text.to_string()));
+    /// Provides a read-only file with these contents at the absolute path `at`, along with its parent directories. The
+    /// file is not stored on the disk, so faults do not affect it. Writes to it fail with `EROFS`. If it begins with
+    /// `#!`, it is executable.
+    pub fn file(mut self, at: &str, contents: impl Into<Vec<u8>>) -> Program {
+        self.0.files.push((at.to_owned(), contents.into()));
         self
     }
 

@@ -16,7 +16,7 @@ use crate::programs::base::template::CLIENT;
 use crate::programs::config::operations;
 use crate::programs::config::params::Params;
 use crate::programs::config::request::Requests;
-use crate::programs::config::role::{Mount, Role, Source, Version, installed};
+use crate::programs::config::role::{Role, Source, Version, installed};
 use crate::programs::wire::SHELL;
 
 /// The system of a scenario with `name = "programs"`; see "Programs" in the Seedbed book. It holds `[system]` as
@@ -58,10 +58,14 @@ impl Programs {
         entries(self.0.get("actions"))
     }
 
-    /// The files and directories of the host that are copied to the initial disks.
-    fn copies(&self) -> impl Iterator<Item = &str> {
-        let disk_entries = self.roles().flat_map(|(_, role)| entries(role.get("disk")));
-        disk_entries.filter_map(|(_, entry)| entry.get("copy")?.as_str())
+    /// The entries in the `files` of all roles.
+    fn files(&self) -> impl Iterator<Item = &Value> {
+        self.roles().flat_map(|(_, role)| entries(role.get("files"))).map(|(_, entry)| entry)
+    }
+
+    /// Whether any role may have files or directories that are created on its disks.
+    pub(super) fn has_writable_files(&self) -> bool {
+        self.files().any(may_be_writable)
     }
 
     /// Returns the `root` of a role, given the name of the role or of one of its nodes.
@@ -71,20 +75,10 @@ impl Programs {
         role.get("root")?.as_str()
     }
 
-    /// The paths on the host that the nodes can read: their mounts, the originals of their copies, and their roots.
-    pub(super) fn host_paths(&self) -> BTreeSet<String> {
-        let mut paths: BTreeSet<String> = self.copies().map(str::to_owned).collect();
-        for (name, role) in self.roles() {
-            for mount in role.get("mounts").and_then(Value::as_array).into_iter().flatten() {
-                if let Ok(Mount { host, .. }) = mount.clone().try_into() {
-                    paths.insert(host);
-                }
-            }
-            if let Some(root) = self.root_of(name) {
-                paths.insert(root.to_owned());
-            }
-        }
-        paths
+    /// The paths on the host that the nodes can read: the originals of their files, and their roots.
+    pub(super) fn host_paths(&self) -> BTreeSet<&str> {
+        let originals = self.files().filter_map(|entry| entry.get("host")?.as_str());
+        originals.chain(self.roles().filter_map(|(name, _)| self.root_of(name))).collect()
     }
 
     /// The executables of the roles and their versions, and those that steps and requests run. Each is listed once.
@@ -110,8 +104,8 @@ impl Programs {
             add_commands(steps, CLIENT, &mut commands);
         }
 
-        // A shell line makes the copies.
-        if self.copies().next().is_some() {
+        // A shell line copies the host's files to the disk.
+        if self.files().any(|entry| entry.get("host").is_some() && may_be_writable(entry)) {
             all.push(installed(SHELL));
         }
         for PlacedCommand { executable, on } in commands {
@@ -208,6 +202,12 @@ impl Programs {
 /// The entries of a table. There are none if the value is absent, or is not a table.
 fn entries(table: Option<&Value>) -> impl Iterator<Item = (&String, &Value)> {
     table.and_then(Value::as_table).into_iter().flatten()
+}
+
+/// Whether an entry of `files` is created on the disk, in some runs or in all.
+fn may_be_writable(entry: &Value) -> bool {
+    let is_directory = entry.as_table().is_some_and(Table::is_empty);
+    is_directory || entry.get("writable").is_some_and(|writable| writable.as_bool() != Some(false))
 }
 
 /// The values in the table of a role that can run commands. `connect` is among them because it has the key `run`, as a

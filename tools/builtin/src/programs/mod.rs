@@ -100,8 +100,8 @@ impl Programs {
     /// Declares the workload `ready`, and the event of the same name.
     fn declare_setup(&self, m: &mut Manifest<Self>) {
         m.workload("ready", get_ready);
-        let keys_with_setup = ["ready", "disk", "init", "after_start", "operations"];
-        if self.has("setup") || keys_with_setup.iter().any(|key| self.any_role_has(key)) {
+        let keys_with_setup = ["ready", "init", "after_start", "operations"];
+        if self.has("setup") || self.has_writable_files() || keys_with_setup.iter().any(|key| self.any_role_has(key)) {
             m.suggest_on(Phase::Setup, "ready", "client-0");
         }
 

@@ -404,7 +404,10 @@ fn the_schema_has_its_keys() {
 fn a_panic_of_any_thread_fails_the_node_unless_it_is_allowed() {
     let panicking = format!("{}{REDIS}", CACHE.replace("[\"cache\"]", "[\"panics\", \"thread\"]"));
     assert_has(&start_error(&panicking), &[":panic:src/bin/subject/panics.rs with"]);
-    assert_has(&start_error(&panicking.replace("[run]", "[run]\npanics = 'allow'")), &[":exit-0 with"]);
+    let directory = tempfile::tempdir().unwrap();
+    let allowing = directory.path().join("allowing.toml");
+    fs::write(&allowing, HEADER.replace("[run]", "[run]\npanics = 'allow'") + &panicking).unwrap();
+    assert_has(&dst(&format!("replay {} 1", allowing.display())).expect(Exit::BadInput).err, &[":exit-0 with"]);
 }
 
 #[test]
@@ -430,7 +433,7 @@ fn a_role_mounts_a_directory_and_its_bundle_keeps_the_times_of_the_files() {
     fs::create_dir(&app).unwrap();
     let modified = std::time::UNIX_EPOCH + std::time::Duration::from_secs(1234);
     fs::File::create(app.join("settings")).and_then(|file| file.set_modified(modified)).unwrap();
-    let server = format!("{}mounts = ['{}:/app']\n", CACHE.replace("\"cache\"", "\"furniture\""), app.display());
+    let server = format!("{}files.'/app'.host = '{}'\n", CACHE.replace("\"cache\"", "\"furniture\""), app.display());
     // The program exits at once, which is a failure only after the start: here as another version of a healthy server.
     let server = server.replace("args = [\"furniture\"]", "args = ['cache']\nversions.v2.args = ['furniture']");
     let upgrade = "[[fault]]\nat = '0s'\ndo.restart_as = { nodes = 'server', version = 'v2' }\n";
@@ -445,6 +448,6 @@ fn a_role_mounts_a_directory_and_its_bundle_keeps_the_times_of_the_files() {
     let replayed = Command::new(crate::workers::program()).args(["replay", &frozen]).output().unwrap();
     assert_has(&String::from_utf8_lossy(&replayed.stdout), &["    1893456000\n", "    Ok(1234)\n"]);
 
-    let relative = on(&format!("{CACHE}mounts = ['app']\n{REDIS}"), "check FILE").expect(Exit::BadInput);
-    assert_has(&format!("{}{}", relative.out, relative.err), &["expected an absolute path", "\"app:/app\""]);
+    let relative = on(&format!("{CACHE}files.app.host = 'app'\n{REDIS}"), "check FILE").expect(Exit::BadInput);
+    assert_has(&format!("{}{}", relative.out, relative.err), &["expected an absolute path", "found `app`"]);
 }

@@ -28,7 +28,8 @@ fn a_disk_begins_with_files_directories_and_copies_that_survive_a_power_loss() {
     fs::create_dir(host.path().join("inner")).unwrap();
     fs::write(host.path().join("inner/file"), "copied").unwrap();
     let disk = format!(
-        "disk = {{ '/a/id' = '{{index}} of {{nodes}}', '/b/c' = {{}}, '/bytes'.base64 = 'AP8=', '/d'.copy = '{}' }}",
+        "files.'/a/id' = {{ text = '{{index}} of {{nodes}}', writable = true }}\nfiles.'/b/c' = {{}}\n\
+         files.'/bytes' = {{ base64 = 'AP8=', writable = true }}\nfiles.'/d' = {{ host = '{}', writable = true }}",
         host.path().display()
     );
     let line = "echo $(cat /a/id /d/inner/file; od -An -tx1 /bytes; ls /b; touch /a/id /d/inner/file /d/new 2>&1).";
@@ -38,8 +39,21 @@ fn a_disk_begins_with_files_directories_and_copies_that_survive_a_power_loss() {
 }
 
 #[test]
+fn files_are_read_only_unless_they_are_writable() {
+    let host = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&host, "mounted").unwrap();
+    let files = format!(
+        "files = {{ '/a' = 'short', '/b'.text = 'long', '/c'.base64 = 'AP8=', '/d'.host = '{}' }}",
+        host.path().display()
+    );
+    let line = "echo $(cat /a /b /d; od -An -tx1 /c; for f in /a /b /c /d; do true 2>&- >>$f || echo no; done).";
+    assert_has(&log(&servers("", line, &files), 1), &["shortlongmounted 00 ff no no no no."]);
+}
+
+#[test]
 fn init_runs_in_order_before_the_first_start_and_again_only_after_a_wipe() {
-    let init = "disk.'/log' = 'disk '\ninit = ['printf \"one \" >>/log', { run = ['sh', '-c', 'echo {name} >>/log'] }]";
+    let init = "files.'/log' = { text = 'disk ', writable = true }\n\
+                init = ['printf \"one \" >>/log', { run = ['sh', '-c', 'echo {name} >>/log'] }]";
     let scenario = |fault: &str| {
         servers("", "echo $(cat /log) started; echo again >>/log; sync", init)
             + &format!("[[fault]]\nat = '100ms'\nfor = '1ms'\ndo.{fault} = 'server-1'\n")
@@ -199,9 +213,9 @@ fn an_error_in_the_setup_is_found_without_a_run() {
         ("", "init = ['true', { run = 'true', cached = true }]", "follows one that is not cached"),
         ("", "init.send = 'hello'", "a step of `init` must use `run`"),
         ("", "disk.data = {}", "expected an absolute path"),
-        ("", "disk.'/x'.base64 = '!'", "expected Base64"),
-        ("", "disk.'/x'.cpy = '/etc'", "expected a string, `{}` for a directory"),
-        ("", "disk.'/x'.copy = '/no/such/directory'", "/no/such/directory"),
+        ("", "files.'/x'.base64 = '!'", "expected Base64"),
+        ("", "files.'/x'.hst = '/etc'", "expected a string, `{}` for a directory"),
+        ("", "files.'/x' = { host = '/no/such/directory', writable = true }", "/no/such/directory"),
     ] {
         let error = on(&servers(system, "true", role), "check FILE").expect(Exit::BadInput).out;
         assert_has(&error, &[expected, "1 error in 1"]);

@@ -187,7 +187,7 @@ fn a_stripped_executable_has_its_exported_names_and_otherwise_addresses() {
 #[test]
 fn a_child_of_a_shell_is_measured_and_its_script_is_not() {
     let project = Project::in_c("");
-    project.scenario("'/bin/sh'\nargs = ['-c', '/app/subject; true']\nmounts = ['subject:/app/subject']", "");
+    project.scenario("'/bin/sh'\nargs = ['-c', '/app/subject; true']\nfiles.'/app/subject'.host = 'subject'", "");
     let screen = project.dst("sweep s.toml --seeds 1 --coverage", 0).out;
     assert_has(&screen, &["code coverage of subject: ", "other executables: sh ", "not the scripts that it runs"]);
 }

@@ -306,7 +306,7 @@ impl Project {
         std::os::unix::fs::symlink("forks", project.path("program/link")).unwrap();
         project.write("start", &format!("#!/bin/sh\nsleep 0.1 && exec /app/link {mib}\n"));
         let roles = format!(
-            "server = {{ count = 2, command = './start', mounts = ['{}:/app'] }}\n\
+            "server = {{ count = 2, command = './start', files.'/app'.host = '{}' }}\n\
              client = {{ command = 'sh', args = ['-c', 'echo up; sleep 1'], history.model = 'none' }}",
             project.path("program").display()
         );

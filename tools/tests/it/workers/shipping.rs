@@ -24,7 +24,7 @@ fn project(script: &str, mount: &str) -> TempDir {
         command = "./server"
         args = ["-c", "{script}"]
         env.N = {{ draw = [0, 3] }}
-        mounts = ["{mount}:/app"]
+        files."/app".host = "{mount}"
         [system.roles.client]
         command = "/bin/sh"
         args = ["-c", "while sleep 0.1; do echo done; done"]

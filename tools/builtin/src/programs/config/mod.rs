@@ -5,13 +5,13 @@
 //! | `params`, `role` | the table `[system]`, and the table of one role |
 //! | `request`, `connect` | a step or a request with the patterns for its reply; how the client reaches the servers |
 //! | `operations`, `history` | the requests for each operation of a model; how the history is checked |
-//! | `disk` | the initial files of a server |
+//! | `files` | the initial files of a node |
 //! | `events`, `folds` | lines that are events; the selectors, invariants and metrics over events |
 //! | `validation` | the errors that involve several keys |
 
 pub(crate) mod connect;
-pub(crate) mod disk;
 pub(crate) mod events;
+pub(crate) mod files;
 pub(crate) mod folds;
 pub(crate) mod history;
 pub(crate) mod operations;

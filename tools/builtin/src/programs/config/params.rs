@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::connect::Connect;
 use super::events::Event;
+use super::files::Contents;
 use super::folds::{Invariant, Metrics, Selector};
 use super::history::CheckSettings;
 use super::request::Requests;
@@ -32,7 +33,8 @@ pub(crate) struct Params {
     #[serde(default, deserialize_with = "template::read_settings", skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(with = "BTreeMap<String, template::Setting>")]
     pub(crate) settings: Settings,
-    /// The packages that provide the executables and mounts. They are listed in the error if one of those is missing.
+    /// The packages that provide the executables and the host's files. They are listed in the error if one of those is
+    /// missing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) packages: Vec<String>,
     /// Steps that run once, in order, after all servers are ready.
@@ -192,7 +194,7 @@ impl Params {
         !is_skipped
     }
 
-    /// Gives a program the root directory, variables, files and mounts of a node's role. Without a root directory, the
+    /// Gives a program the root directory, variables and read-only files of a node's role. Without a root directory, the
     /// software of all roles is installed on each node.
     pub(crate) fn equip(&self, mut program: Program, node: &Node) -> Program {
         let role = &self.roles[&node.role];
@@ -202,11 +204,12 @@ impl Params {
         for (name, value) in &role.env {
             program = program.env(name, value.fill(scope));
         }
-        for (path, text) in &role.files {
-            program = program.file(path, text.fill(scope));
-        }
-        for mount in &role.mounts {
-            program = program.mount(&mount.host, &mount.at);
+        for (path, entry) in role.files.iter().filter(|(_, entry)| !entry.is_writable()) {
+            program = match entry.contents(scope).expect("it is validated") {
+                Contents::File(bytes) => program.file(path, bytes),
+                Contents::Host(original) => program.mount(original, path),
+                Contents::Directory => unreachable!("an empty directory is writable"),
+            };
         }
         if let Some(root) = &role.root {
             program = program.root(root);

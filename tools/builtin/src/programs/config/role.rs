@@ -9,8 +9,8 @@ use seedbed::scenario::Diagnostic;
 use serde::{Deserialize, Serialize};
 
 use super::connect::Connect;
-use super::disk::Entry;
 use super::events::Pattern;
+use super::files::Entry;
 use super::history::CheckSettings;
 use super::operations::Operations;
 use super::request::Requests;
@@ -42,12 +42,10 @@ pub(crate) struct Role {
     /// The program's environment variables. None are inherited from the host.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, Template>,
-    /// Read-only files, such as configuration files. Each entry maps an absolute path to the file's text.
+    /// The files and directories with which a node begins, by absolute path. A string is the text of a read-only file,
+    /// and `{}` is an empty directory on a server's disk.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub files: BTreeMap<String, Template>,
-    /// The initial files and directories on a server's disk, by absolute path.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub disk: BTreeMap<String, Entry>,
+    pub files: BTreeMap<String, Entry>,
     /// Commands that run on a server before its first start, and again after its disk is wiped.
     #[serde(default, skip_serializing_if = "Requests::is_empty")]
     pub init: Requests,
@@ -58,10 +56,6 @@ pub(crate) struct Role {
     /// this key must print the same lines, in any order. A server whose reply matches `fail` is left out.
     #[serde(default, skip_serializing_if = "Requests::is_empty")]
     pub dump: Requests,
-    /// Directories or files on the host that the program can read. Write `"PATH"`, or `"PATH:AT"` to make `PATH` appear
-    /// at the absolute path `AT`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub mounts: Vec<Mount>,
     /// Ports that other nodes can reach even though the program binds them to the loopback address.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub publish: Vec<u16>,
@@ -105,34 +99,6 @@ pub(crate) struct Role {
 
 fn one() -> usize {
     1
-}
-
-/// A directory or a file on the host, and the absolute path at which a program sees it.
-#[derive(Clone, Serialize, Deserialize, JsonSchema)]
-#[serde(try_from = "String", into = "String")]
-pub(crate) struct Mount {
-    pub host: String,
-    pub at: String,
-}
-
-impl TryFrom<String> for Mount {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Mount, String> {
-        let (host, at) = text.rsplit_once(':').unwrap_or((&text, &text));
-        if host.is_empty() || !at.starts_with('/') || at == "/" {
-            return Err(format!(
-                "expected an absolute path below `/`, or \"PATH:AT\" as in \"app:/app\", found {text:?}"
-            ));
-        }
-        Ok(Mount { host: host.to_owned(), at: at.to_owned() })
-    }
-}
-
-impl From<Mount> for String {
-    fn from(Mount { host, at }: Mount) -> String {
-        if host == at { host } else { format!("{host}:{at}") }
-    }
 }
 
 /// How to detect that a server is ready.
@@ -230,9 +196,13 @@ impl Role {
         self.source().executable()
     }
 
+    pub(crate) fn has_writable_files(&self) -> bool {
+        self.files.values().any(Entry::is_writable)
+    }
+
     /// Whether its nodes write files or run steps before their first start.
     pub(crate) fn needs_preparation(&self) -> bool {
-        !self.disk.is_empty() || !self.init.is_empty()
+        self.has_writable_files() || !self.init.is_empty()
     }
 
     /// Checks the keys of the role whose table is at the key `table`. Placeholders and requests are left to
@@ -253,15 +223,6 @@ impl Role {
             return Err(Diagnostic::error(format!("expected {expected}, found none")).key(format!("{table}.")));
         }
 
-        let files = self.files.keys().map(|path| ("files", path));
-        let disk = self.disk.keys().map(|path| ("disk", path));
-        for (key, path) in files.chain(disk) {
-            if !path.starts_with('/') {
-                let error = Diagnostic::error(format!("expected an absolute path, found `{path}`"));
-                return Err(error.key(format!("{table}.{key}")));
-            }
-        }
-
         for (name, version) in &self.versions {
             version.validate(&format!("{table}.versions.{name}"))?;
         }
@@ -277,9 +238,6 @@ impl Role {
         if has_operations && let Some(key) = self.history.as_ref().and_then(CheckSettings::key_of_programs) {
             return Some((key, "the built-in client sets it automatically"));
         }
-        if self.disk.keys().any(|path| self.files.contains_key(path)) {
-            return Some(("disk", "one of its paths is also in `files`, which hides it"));
-        }
 
         // The keys for another kind of role.
         if !is_client && let Some(key) = self.key_of_clients() {
@@ -287,6 +245,9 @@ impl Role {
         }
         if is_client && let Some(key) = self.key_of_servers() {
             return Some((key, "it applies only to servers"));
+        }
+        if is_client && self.has_writable_files() {
+            return Some(("files", "only servers can have writable files and empty directories"));
         }
 
         // The keys for another kind of client.
@@ -338,7 +299,6 @@ impl Role {
             ("ready", self.ready.is_some()),
             ("restart_on_exit", self.restart_on_exit),
             ("versions", !self.versions.is_empty()),
-            ("disk", !self.disk.is_empty()),
             ("init", !self.init.is_empty()),
             ("after_start", !self.after_start.is_empty()),
             ("dump", !self.dump.is_empty()),

@@ -147,11 +147,8 @@ impl Params {
         }
 
         // A path may have dots, so it cannot be a part of an error's key.
-        for text in role.files.values() {
-            check("files", text)?;
-        }
-        for entry in role.disk.values() {
-            entry.validate(scope).map_err(|error| error.key(format!("{table}.disk")))?;
+        for (path, entry) in &role.files {
+            entry.validate(path, scope).map_err(|error| error.key(format!("{table}.files")))?;
         }
 
         role.after_start.validate(&format!("{table}.after_start"), Place::OnServer, self.connect(), scope)?;
@@ -206,7 +203,6 @@ impl Params {
         let key_of_programs = first_set([
             ("env", !client.env.is_empty()),
             ("files", !client.files.is_empty()),
-            ("mounts", !client.mounts.is_empty()),
             ("terminal", client.terminal.is_some()),
         ]);
         if runs_nothing && let Some(key) = key_of_programs {

@@ -15,7 +15,7 @@ use seedbed::{Date, Simulation, Time, time};
 
 use super::disk;
 use crate::programs::base::template::{Node, Values};
-use crate::programs::config::disk::Contents;
+use crate::programs::config::files::Contents;
 use crate::programs::config::params::Params;
 use crate::programs::wire::execute;
 
@@ -64,7 +64,8 @@ impl Recipe {
         let role = &params.roles[&node.role];
         let values = Values::new();
         let scope = params.scope(node, &values);
-        let files = role.disk.iter().map(|(path, it)| (path.clone(), it.contents(scope).expect("it is validated")));
+        let writable = role.files.iter().filter(|(_, entry)| entry.is_writable());
+        let files = writable.map(|(path, it)| (path.clone(), it.contents(scope).expect("it is validated")));
         let commands = role.init.iter().take_while(|step| step.cached).filter_map(|step| {
             let program = params.equip(step.run.as_ref()?.program(scope), node);
             Some((program, step.timeout.map_or(TIMEOUT, Time::duration)))
@@ -155,7 +156,7 @@ fn remember(key: String, mut image: Arc<DiskImage>) -> Arc<DiskImage> {
 }
 
 fn diagnose(params: &Params, node: &Node, MakeError { step, why }: MakeError) -> Diagnostic {
-    let help = "a cached step cannot reach other nodes, and can read only the host files in `mounts`\n\
+    let help = "a cached step cannot reach other nodes, and can read only the host's files that are in `files`\n\
                 remove `cached` to see which files the step could not find";
     let key = params.roles[&node.role].init.key(&format!("roles.{}.init", node.role), step.unwrap_or(0));
     Diagnostic::error("this step failed").help(format!("{why}\n{help}")).key(key)

@@ -7,7 +7,7 @@ use std::time::Duration;
 use seedbed::fs;
 use seedbed::program::Program;
 
-use crate::programs::config::disk::Contents;
+use crate::programs::config::files::Contents;
 use crate::programs::wire::{SHELL, execute};
 
 /// Creates the entries on the disk of the running node, each with the directories above it.
@@ -19,7 +19,7 @@ pub(super) async fn write(entries: &BTreeMap<String, Contents>) -> Result<(), St
         match contents {
             Contents::File(bytes) => fs::write(path, bytes).await.map_err(|error| cannot(&error))?,
             Contents::Directory => fs::create_dir_all(path).await.map_err(|error| cannot(&error))?,
-            Contents::Copy(original) => {
+            Contents::Host(original) => {
                 // A program makes the copy, because a bundle includes the host files that programs have read.
                 let line = r#"cp -RT /.original "$0" && chmod -R u+w "$0""#;
                 let copy = Program::new(SHELL).args(["-c", line, path]).mount(original, "/.original");

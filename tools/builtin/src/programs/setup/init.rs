@@ -1,4 +1,4 @@
-//! Prepares a server's disk from the keys `disk` and `init`: before its first start, and again after a wipe.
+//! Prepares a server's disk from the keys `files` and `init`: before its first start, and again after a wipe.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -25,7 +25,7 @@ pub(super) fn is_prepared(node: NodeId) -> bool {
     PREPARED.with_borrow(|prepared| prepared.contains(&node))
 }
 
-/// Writes the `disk` of the running server and runs its `init`, unless that has been done. The result is durable.
+/// Writes the writable `files` of the running server and runs its `init`, unless that has been done. The result is durable.
 ///
 /// A failure at the first boot is an error in the scenario. After a fault, the node begins again on an empty disk until
 /// it succeeds.

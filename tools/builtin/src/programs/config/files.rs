@@ -1,0 +1,84 @@
+//! The table `files` of a role: the files and directories with which a node begins.
+
+use base64::prelude::{BASE64_STANDARD as BASE64, Engine};
+use schemars::JsonSchema;
+use seedbed::scenario::Diagnostic;
+use serde::{Deserialize, Serialize};
+
+use crate::programs::base::template::{Scope, Template};
+
+/// A file or a directory of a node: the text of a read-only file, `{}` for an empty directory on the disk, or a table
+/// with `text`, `base64` or `host`.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged, deny_unknown_fields)]
+#[serde(expecting = "expected a string, `{}` for a directory, or a table with one of `text`, `base64` and `host`")]
+pub(crate) enum Entry {
+    ReadOnlyText(Template),
+    Text {
+        /// The text of the file.
+        text: Template,
+        /// Whether it is created on a server's disk, where programs can change it and faults affect it.
+        #[serde(default)]
+        writable: bool,
+    },
+    Binary {
+        /// The contents of a binary file, in Base64.
+        base64: String,
+        /// Whether it is created on a server's disk, where programs can change it and faults affect it.
+        #[serde(default)]
+        writable: bool,
+    },
+    Host {
+        /// The path of a file or a directory on the host.
+        host: String,
+        /// Whether it is created on a server's disk, where programs can change it and faults affect it.
+        #[serde(default)]
+        writable: bool,
+    },
+    Directory {},
+}
+
+/// What an [`Entry`] holds on one node.
+#[derive(Clone, Debug)]
+pub(crate) enum Contents {
+    File(Vec<u8>),
+    Host(String),
+    Directory,
+}
+
+impl Entry {
+    /// Whether it is created on the node's disk. Otherwise it lies over the disk, and faults do not affect it.
+    pub(crate) fn is_writable(&self) -> bool {
+        match *self {
+            Entry::ReadOnlyText(_) => false,
+            Entry::Text { writable, .. } | Entry::Binary { writable, .. } | Entry::Host { writable, .. } => writable,
+            Entry::Directory {} => true,
+        }
+    }
+
+    pub(crate) fn contents(&self, scope: Scope<'_>) -> Result<Contents, Diagnostic> {
+        Ok(match self {
+            Entry::ReadOnlyText(text) | Entry::Text { text, .. } => {
+                Contents::File(text.try_fill(scope, str::to_owned)?.into_bytes())
+            }
+            Entry::Binary { base64, .. } => {
+                let bytes = BASE64.decode(base64.split_whitespace().collect::<String>());
+                Contents::File(bytes.map_err(|error| Diagnostic::error("expected Base64").label(error.to_string()))?)
+            }
+            Entry::Host { host, .. } => Contents::Host(host.clone()),
+            Entry::Directory {} => Contents::Directory,
+        })
+    }
+
+    /// Checks the entry at `path`.
+    pub(crate) fn validate(&self, path: &str, scope: Scope<'_>) -> Result<(), Diagnostic> {
+        if !path.starts_with('/') {
+            return Err(Diagnostic::error(format!("expected an absolute path, found `{path}`")));
+        }
+        if path == "/" && !self.is_writable() {
+            let help = "to take the whole file system from a directory of the host, use `root`";
+            return Err(Diagnostic::error("expected a path below `/` for a read-only entry, found `/`").help(help));
+        }
+        self.contents(scope).map(drop)
+    }
+}
