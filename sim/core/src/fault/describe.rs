@@ -1,6 +1,6 @@
 //! Faults as text, for traces and reports.
 
-use super::{Bridge, Fault, InFlight, Nemesis};
+use super::{Fault, InFlight, Nemesis};
 use crate::base::NodeId;
 use crate::trace::{self, FaultClass};
 use crate::world::{FaultedMessage, World};
@@ -118,7 +118,6 @@ impl<N> Nemesis<N> {
     pub fn describe(&self, list: impl Fn(&N) -> String) -> String {
         let (name, nodes) = (self.name(), list(self.nodes()));
         match self {
-            Nemesis::Bridge(Bridge { via: Some(via), .. }) => format!("{name} {nodes} via {}", list(via)),
             Nemesis::Halves(_) | Nemesis::Bridge(_) | Nemesis::Swizzle(_) => format!("{name} {nodes}"),
             Nemesis::CrashLoop { up, down, .. } => format!("{name} {nodes}, {up} up and {down} down"),
             Nemesis::RollingPowerCycle { down, pause, .. } => format!("{name} {nodes}, {down} down and {pause} apart"),

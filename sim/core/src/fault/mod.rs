@@ -6,7 +6,6 @@
 //! frozen scenario holds plain node names.
 
 mod apply;
-mod bridge;
 mod describe;
 #[doc(hidden)]
 pub mod nemesis;
@@ -17,7 +16,6 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use apply::{SystemHooks, apply, undo};
-pub use bridge::Bridge;
 pub use describe::describe;
 pub use nemesis::Nemesis;
 

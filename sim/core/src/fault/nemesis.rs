@@ -6,7 +6,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Bridge, Fault, InFlight};
+use super::{Fault, InFlight};
 use crate::base::seed::Draw;
 use crate::base::{NodeId, Time};
 
@@ -17,7 +17,7 @@ pub enum Nemesis<N> {
     /// Partitions the nodes into two random halves. All other nodes can reach both halves.
     Halves(N),
     /// Partitions the nodes into two random halves, except for one bridge node that can reach both.
-    Bridge(Bridge<N>),
+    Bridge(N),
     /// Crashes and restarts the nodes repeatedly, until the nemesis ends.
     CrashLoop {
         /// The affected nodes.
@@ -60,28 +60,17 @@ impl<N> Nemesis<N> {
     #[doc(hidden)]
     pub fn nodes(&self) -> &N {
         match self {
-            Nemesis::Halves(nodes) | Nemesis::Bridge(Bridge { nodes, .. }) | Nemesis::Swizzle(nodes) => nodes,
+            Nemesis::Halves(nodes) | Nemesis::Bridge(nodes) | Nemesis::Swizzle(nodes) => nodes,
             Nemesis::CrashLoop { nodes, .. } | Nemesis::RollingPowerCycle { nodes, .. } => nodes,
-        }
-    }
-
-    /// All its node lists.
-    #[doc(hidden)]
-    pub fn targets(&self) -> Vec<&N> {
-        match self {
-            Nemesis::Bridge(Bridge { nodes, via: Some(via) }) => vec![nodes, via],
-            _ => vec![self.nodes()],
         }
     }
 
     /// Maps the targets of the nemesis.
     #[doc(hidden)]
-    pub fn map<M>(self, mut rename: impl FnMut(N) -> M) -> Nemesis<M> {
+    pub fn map<M>(self, rename: impl FnOnce(N) -> M) -> Nemesis<M> {
         match self {
             Nemesis::Halves(nodes) => Nemesis::Halves(rename(nodes)),
-            Nemesis::Bridge(Bridge { nodes, via }) => {
-                Nemesis::Bridge(Bridge { nodes: rename(nodes), via: via.map(rename) })
-            }
+            Nemesis::Bridge(nodes) => Nemesis::Bridge(rename(nodes)),
             Nemesis::CrashLoop { nodes, up, down } => Nemesis::CrashLoop { nodes: rename(nodes), up, down },
             Nemesis::RollingPowerCycle { nodes, down, pause } => {
                 Nemesis::RollingPowerCycle { nodes: rename(nodes), down, pause }
@@ -128,7 +117,7 @@ pub struct NemesisRun {
 
 impl NemesisRun {
     /// Starts a nemesis that lasts `span` nanoseconds. `all` is the number of nodes in the cluster; `draw` gives a new
-    /// draw at each call. `None` if the nemesis has too few nodes, or none that may be its bridge.
+    /// draw at each call. `None` if the nemesis has too few nodes.
     pub fn new(
         nemesis: Nemesis<Vec<NodeId>>,
         span: u64,
@@ -137,7 +126,7 @@ impl NemesisRun {
     ) -> Option<NemesisRun> {
         let enough = match &nemesis {
             Nemesis::Halves(nodes) => nodes.len() >= 2,
-            Nemesis::Bridge(bridge) => bridge.nodes.len() >= 3,
+            Nemesis::Bridge(nodes) => nodes.len() >= 3,
             other => !other.nodes().is_empty(),
         };
         if !enough {
@@ -146,13 +135,8 @@ impl NemesisRun {
         let mut clogs = Vec::new();
         let nemesis = match nemesis {
             Nemesis::Halves(nodes) => Nemesis::Halves(shuffled(nodes, draw)),
-            Nemesis::Bridge(Bridge { nodes, via }) => {
-                let mut nodes = shuffled(nodes, draw);
-                let middle = nodes.iter().rposition(|node| via.as_ref().is_none_or(|via| via.contains(node)))?;
-                // The last node is the bridge.
-                nodes[middle..].rotate_left(1);
-                Nemesis::Bridge(Bridge { nodes, via })
-            }
+            // The last node is the bridge.
+            Nemesis::Bridge(nodes) => Nemesis::Bridge(shuffled(nodes, draw)),
             Nemesis::Swizzle(nodes) => {
                 for &node in &nodes {
                     // Clogged in the first half, released in the second: each in an order of its own.
@@ -180,7 +164,7 @@ impl NemesisRun {
     /// The node that reaches both sides, if the nemesis is a bridge partition.
     pub fn bridge(&self) -> Option<NodeId> {
         match &self.nemesis {
-            Nemesis::Bridge(bridge) => bridge.nodes.last().copied(),
+            Nemesis::Bridge(nodes) => nodes.last().copied(),
             _ => None,
         }
     }
@@ -198,7 +182,7 @@ impl NemesisRun {
                 let (a, b) = nodes.split_at(nodes.len() / 2);
                 Step { fault: partition(a, b), lasts: u64::MAX, then: None }
             }
-            Nemesis::Bridge(Bridge { nodes, .. }) => {
+            Nemesis::Bridge(nodes) => {
                 let (a, b) = nodes[..nodes.len() - 1].split_at(nodes.len() / 2);
                 Step { fault: partition(a, b), lasts: u64::MAX, then: None }
             }
@@ -284,14 +268,14 @@ mod tests {
     #[test]
     fn a_bridge_leaves_one_node_out_of_two_equal_sides() {
         for (n, sides) in [(3, [1, 1]), (4, [2, 1]), (5, [2, 2])] {
-            match &steps(course(Nemesis::Bridge(Bridge { nodes: nodes(n), via: None }), 1).unwrap(), 9)[..] {
+            match &steps(course(Nemesis::Bridge(nodes(n)), 1).unwrap(), 9)[..] {
                 [(0, Fault::Partition { groups, .. }, u64::MAX)] => {
                     assert_eq!([groups[0].len(), groups[1].len()], sides, "{n}");
                 }
                 other => panic!("{other:?}"),
             }
         }
-        assert!(course(Nemesis::Bridge(Bridge { nodes: nodes(2), via: None }), 0).is_none());
+        assert!(course(Nemesis::Bridge(nodes(2)), 0).is_none());
     }
 
     #[test]

@@ -42,7 +42,7 @@ impl What {
     pub(crate) fn targets(&self) -> Vec<&Targets> {
         match self {
             What::Fault(fault) => fault.targets(),
-            What::Nemesis(nemesis) => nemesis.targets(),
+            What::Nemesis(nemesis) => vec![nemesis.nodes()],
         }
     }
 

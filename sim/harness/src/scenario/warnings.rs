@@ -316,7 +316,7 @@ impl Linter<'_, '_> {
     fn nemesis(&mut self, nemesis: &Nemesis<Targets>, within: &Range<usize>) {
         match nemesis {
             Nemesis::Halves(targets) => self.min_nodes("halves", targets, 2, within),
-            Nemesis::Bridge(bridge) => self.min_nodes("bridge", &bridge.nodes, 3, within),
+            Nemesis::Bridge(targets) => self.min_nodes("bridge", targets, 3, within),
             Nemesis::CrashLoop { nodes, .. } => {
                 self.budget(nemesis.name(), nodes, within);
                 self.client_loss(nemesis.name(), nodes, within);

@@ -165,17 +165,10 @@ fn a_target_can_name_the_group_of_a_node() {
 }
 
 #[test]
-fn a_bridge_names_and_chooses_the_node_between_its_sides() {
-    for (via, [one, other]) in [("a-0", ["a-1", "a-2"]), ("a-1", ["a-0", "a-2"]), ("a-2", ["a-0", "a-1"])] {
-        let line = fault("", &format!("bridge = {{ nodes = \"a\", via = \"{via}\" }}"));
-        let partition = |left, right| format!("partition {{{left} | {right}}} via {via}");
-        assert!(line == partition(one, other) || line == partition(other, one), "{line}");
-    }
+fn a_bridge_names_the_node_between_its_sides() {
     let drawn = fault("", "bridge = \"a\"");
     let (sides, via) = drawn.split_once(" via ").expect("the node is named");
     assert!(via.starts_with("a-") && !sides.contains(via), "{drawn}");
-    let missed = fault("", "bridge = { nodes = \"a\", via = \"b-0\" }");
-    assert!(missed.contains("`via` matched no node of `a`"), "{missed}");
 }
 
 #[test]

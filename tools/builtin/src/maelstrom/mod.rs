@@ -43,7 +43,6 @@ pub(crate) const NAME: &str = "maelstrom";
 pub(crate) struct Maelstrom {
     command: Option<Value>,
     bin: Option<Value>,
-    workspace: Option<Value>,
     workload: Option<Value>,
     mounts: Option<Value>,
 }
@@ -54,8 +53,7 @@ fn text(value: &Option<Value>) -> Option<&str> {
 
 impl Maelstrom {
     fn executable(&self) -> Option<seedbed::program::Executable> {
-        let (command, bin, workspace) = (text(&self.command), text(&self.bin), text(&self.workspace));
-        crate::programs::Source { command, bin, workspace }.executable()
+        crate::programs::Source { command: text(&self.command), bin: text(&self.bin) }.executable()
     }
 }
 
@@ -95,7 +93,7 @@ impl System for Maelstrom {
         if let Some(error) = params.first_error() {
             cluster.refuse(error);
         } else if params.executable() != self.executable() {
-            let help = "`command`, `bin` and `workspace` cannot be drawn or changed by a fault";
+            let help = "`command` and `bin` cannot be drawn or changed by a fault";
             cluster.refuse(Diagnostic::error("the executable is not the same in every run").help(help));
         }
     }

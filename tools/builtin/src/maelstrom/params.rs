@@ -24,11 +24,9 @@ pub(crate) struct Params {
     pub(super) workload: Workload,
     /// The node's executable: a name to look up in `PATH`, or a path relative to the working directory.
     command: Option<String>,
-    /// A binary of a Cargo workspace, as an alternative to `command`. `dst` builds it with instrumented atomics, so
-    /// that threads can also be preempted at locks.
+    /// A binary of a Cargo workspace, as an alternative to `command`: `"NAME"` in the working directory, or
+    /// `"DIRECTORY/NAME"`. `dst` builds it with instrumented atomics, so that threads can also be preempted at locks.
     bin: Option<String>,
-    /// The directory of the Cargo workspace that contains `bin`. The default is the working directory.
-    workspace: Option<String>,
     /// The node's command-line arguments.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) args: Vec<String>,
@@ -113,7 +111,7 @@ pub(super) struct Shared {
 
 impl Params {
     fn source(&self) -> Source<'_> {
-        Source { command: self.command.as_deref(), bin: self.bin.as_deref(), workspace: self.workspace.as_deref() }
+        Source { command: self.command.as_deref(), bin: self.bin.as_deref() }
     }
 
     pub(super) fn executable(&self) -> Option<Executable> {

@@ -153,8 +153,6 @@ impl Programs {
             "selectors"
         } else if self.differs("invariants", &params.invariants) {
             "invariants"
-        } else if self.differs("metrics", &params.metrics) {
-            "metrics"
         } else {
             return None;
         };

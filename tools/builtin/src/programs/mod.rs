@@ -115,10 +115,11 @@ impl Programs {
     /// Declares the scenario's events, and the invariants, selectors and metrics over them.
     fn declare_events(&self, m: &mut Manifest<Self>) {
         let invariants: BTreeMap<String, Invariant> = self.read("invariants");
-        for (name, event) in self.read::<BTreeMap<String, Event>>("events") {
-            let is_forbidden = invariants.values().any(|invariant| invariant.never && invariant.event == name);
+        let events: BTreeMap<String, Event> = self.read("events");
+        for (name, event) in &events {
+            let is_forbidden = invariants.values().any(|invariant| invariant.never && invariant.event == *name);
             let is_required = !event.optional && !is_forbidden;
-            m.named_event(&event_name(&name), &event.field_names(), is_required);
+            m.named_event(&event_name(name), &event.field_names(), is_required);
         }
         for (name, invariant) in invariants {
             m.named_invariant(&format!("invariant:{name}"), move |on| invariant.subscribe(on));
@@ -127,7 +128,8 @@ impl Programs {
             m.named_selector(&name, move |on| selector.subscribe(on), Candidates::nodes);
         }
 
-        let Metrics { work, consistency } = self.read("metrics");
+        // The validation of the parameters reports an error.
+        let Metrics { work, consistency } = Metrics::of(&events).unwrap_or_default();
         if let Some(event) = work {
             m.named_work(&event_name(&event));
         }

@@ -55,7 +55,7 @@ fn a_scenario_can_demand_a_probe_or_take_it_off_the_list() {
 #[test]
 fn a_first_pass_triggers_a_fault_before_the_next_line_and_comes_again_after_a_restart() {
     let rest = r#"[system.events]
-elected = { json = { "elected.term" = 2 } }
+elected = { line = '"elected".*"term": ?2' }
 [[fault]]
 at = "10ms"
 do = { power_cycle = "server" }

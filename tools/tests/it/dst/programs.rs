@@ -12,9 +12,9 @@ pub(super) const HEADER: &str = "[run]\nmain = \"300ms\"\nmax_down = \"all\"\n[s
 
 /// A server that keeps its data in memory, and binds only loopback.
 pub(super) const CACHE: &str = concat!(
-    "[system.roles.server]\nbin = \"subject\"\nworkspace = '",
+    "[system.roles.server]\nbin = '",
     env!("CARGO_MANIFEST_DIR"),
-    "/../sim/tests/programs'\nargs = [\"cache\"]\npublish = [6379]\n"
+    "/../sim/tests/programs/subject'\nargs = [\"cache\"]\npublish = [6379]\n"
 );
 
 pub(super) const REDIS: &str = r#"[system.roles.client]
@@ -78,8 +78,8 @@ term {index} begins
 """
 [system.events]
 term = { line = 'term (?<term>\d+)' }
-hello = { json = { "log.says" = "hello" }, fields = { whom = "log.to" } }
-bye = { json = { "log.says" = "bye" }, optional = true }
+hello = { line = '"says": "hello", "to": "(?<whom>[^"]+)' }
+bye = { line = '"says": "bye"', optional = true }
 [[fault]]
 at = "10ms"
 do = { power_cycle = "server-2" }
@@ -217,9 +217,17 @@ fn shared_memory_is_not_on_the_device_of_the_disk() {
 
 #[test]
 fn events_feed_the_metrics() {
-    let events = "has.line = 'has (?<id>.)'\nfirst.line = 'has 0'\n[system.metrics]\nwork = 'first'";
-    let events = format!("{events}\nconsistency = {{ from = 'has', to = 'has', key = 'id' }}");
-    let run = on(&printing_servers("has {index}\\nhas x", &events), "replay FILE 1 --json").expect(Exit::Passed).last();
+    let events = "has = { line = 'has (?<key>.)', metrics = ['write', 'visible'] }\n\
+                  first = { line = 'has 0', metrics = ['work'] }";
+    for (right, wrong, error) in [
+        ("<key>", "<id>", "the event `has` has no field `key`"),
+        (", 'visible'", "", "expected events for both"),
+        ("'visible'", "'visible', 'work'", "found `first` and `has`"),
+    ] {
+        let ended = on(&printing_servers("", &events.replace(right, wrong)), "check FILE").expect(Exit::BadInput);
+        assert_has(&format!("{}{}", ended.out, ended.err), &[error]);
+    }
+    let run = on(&printing_servers("has {index}\\nhas x", events), "replay FILE 1 --json").expect(Exit::Passed).last();
     let Value::Object(metrics) = &run["metrics"] else { panic!("{run}") };
     assert_eq!(metrics["balance"]["work"], "program.first", "{run}");
     assert_eq!(metrics["consistency"]["never_visible"], 3, "{run}");

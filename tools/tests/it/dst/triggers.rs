@@ -11,9 +11,9 @@ use super::programs::on;
 use super::{Ended, dst};
 
 const STORE: &str = concat!(
-    "[system.roles.server]\nbin = 'store'\nworkspace = '",
+    "[system.roles.server]\nbin = '",
     env!("CARGO_MANIFEST_DIR"),
-    "/../sim/tests/programs'\n",
+    "/../sim/tests/programs/store'\n",
     r#"[system.roles.client]
 count = 1
 connect = { port = 7000 }

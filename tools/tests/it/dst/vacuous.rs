@@ -97,7 +97,6 @@ fn an_invariant_sees_output_that_a_pipe_or_a_missing_line_break_would_hold_back(
     for flaw in ["prints-with-stdio", "prints-half-a-line"] {
         assert_has(&failure(&(flawed(flaw, "") + never)), &["invariant:intact"]);
     }
-    on(&(flawed("prints-with-stdio", "terminal = false") + never), "replay FILE 1").expect(Exit::Passed);
 }
 
 #[test]

@@ -14,11 +14,8 @@ use toml::{Table, Value};
 use super::{Ended, dst};
 
 /// The role of the server that misbehaves on request.
-pub(super) const STORE: &str = concat!(
-    "[system.roles.server]\nbin = \"store\"\nworkspace = '",
-    env!("CARGO_MANIFEST_DIR"),
-    "/../sim/tests/programs'\n"
-);
+pub(super) const STORE: &str =
+    concat!("[system.roles.server]\nbin = '", env!("CARGO_MANIFEST_DIR"), "/../sim/tests/programs/store'\n");
 
 const BASE: &str = r#"
 run = { main = "2s", max_down = "all" }

@@ -3,7 +3,7 @@
 use seedbed_core::api::event::Moment;
 use seedbed_core::base::{NodeId, Stamp};
 use seedbed_core::fault::nemesis::{NemesisRun, Step};
-use seedbed_core::fault::{self, Bridge, Fault, Nemesis, SystemHooks};
+use seedbed_core::fault::{self, Fault, Nemesis, SystemHooks};
 use seedbed_core::kernel::BoxFuture;
 use seedbed_core::trace::Kind;
 use seedbed_core::world;
@@ -70,11 +70,6 @@ impl Injector {
         let name = nemesis.name();
         let wanted = nemesis.nodes().to_string();
         let nemesis = nemesis.map(|targets| self.resolve(&targets, &[], about, &mut draw));
-        if let Nemesis::Bridge(Bridge { nodes, via: Some(via) }) = &nemesis
-            && !via.iter().any(|node| nodes.contains(node))
-        {
-            return self.missed(cause.rule, format!("`via` matched no node of `{wanted}`"));
-        }
         let found = nemesis.nodes().len();
         let now = world::now();
         let ends = lasts.map_or(self.state.borrow().main_ends, |lasts| now.saturating_add(lasts));

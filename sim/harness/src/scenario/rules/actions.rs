@@ -60,7 +60,7 @@ impl Rules<'_> {
 
     fn nemesis(&mut self, nemesis: &Nemesis<Targets>, rule: &FaultRule, within: &Range<usize>) {
         let key = |key| self.places.of_item(Item::Key(key), within);
-        self.without_rest(nemesis.name(), nemesis.targets(), within);
+        self.without_rest(nemesis.name(), vec![nemesis.nodes()], within);
         if rule.lasts == Some(Every::Forever) {
             let help = "only a single fault can last forever, such as `crash`, `isolate` or `partition`";
             self.report(format!("`{}` forever", nemesis.name()), key(nemesis.name()), "expected a single fault", help);

@@ -6,7 +6,6 @@ use regex_lite::Regex;
 use schemars::JsonSchema;
 use seedbed::scenario::Diagnostic;
 use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::Value as Json;
 use toml::{Table, Value};
 
 use crate::programs::base::search;
@@ -38,63 +37,56 @@ impl From<Pattern> for String {
     }
 }
 
-/// An event that occurs whenever a program prints a matching line. If both `line` and `json` are set, both must match.
-#[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields)]
+/// An event that occurs whenever a program prints a matching line.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 pub(crate) struct Event {
     /// A regular expression that is searched for in each line. Its named groups become fields of the event.
-    pub line: Option<Pattern>,
-    /// Matches a line that is a JSON object with these values. Dots in a key refer to nested objects.
-    pub json: Option<BTreeMap<String, Json>>,
-    /// Additional fields of the event. Each entry maps a field name to a key of the JSON object.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    fields: BTreeMap<String, String>,
+    line: Pattern,
     /// Whether a run may pass even if this event never occurs.
+    #[serde(default)]
     pub optional: bool,
+    /// What the event means to the metrics. `"work"` is one unit of work for load balance. Consistency latency is the
+    /// time from `"write"` until all nodes of a role have printed `"visible"` with the same field `key`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub metrics: Vec<Meaning>,
+}
+
+/// What an event means to the metrics.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Meaning {
+    /// One unit of work for load balance. Without such an event, each packet that reaches a node counts.
+    Work,
+    /// A write begins. If a client prints the event, the time is measured from the invocation of its operation.
+    Write,
+    /// The node has the write.
+    Visible,
 }
 
 impl Event {
     fn groups(&self) -> impl Iterator<Item = &str> {
-        self.line.iter().flat_map(|pattern| pattern.0.capture_names().flatten())
+        self.line.0.capture_names().flatten()
     }
 
     pub(crate) fn field_names(&self) -> Vec<String> {
-        self.groups().map(str::to_owned).chain(self.fields.keys().cloned()).collect()
+        self.groups().map(str::to_owned).collect()
     }
 
     /// Returns the fields of the event, or `None` if the line does not match.
     fn read(&self, line: &str) -> Option<Table> {
+        let captures = search::captures(&self.line.0, line)?;
         let mut fields = Table::new();
-        if let Some(pattern) = &self.line {
-            let captures = search::captures(&pattern.0, line)?;
-            for name in self.groups() {
-                let Some(group) = captures.name(name) else { continue };
-                let value = match group.as_str().parse() {
-                    Ok(number) => Value::Integer(number),
-                    Err(_) => group.as_str().into(),
-                };
-                fields.insert(name.to_owned(), value);
-            }
-        }
-
-        if self.json.is_some() || !self.fields.is_empty() {
-            let object = serde_json::from_str(line).ok().filter(Json::is_object)?;
-            if self.json.iter().flatten().any(|(key, wanted)| look_up(&object, key) != Some(wanted)) {
-                return None;
-            }
-            for (name, key) in &self.fields {
-                let Some(value) = look_up(&object, key).filter(|value| !value.is_null()) else { continue };
-                // TOML has no integers above 2^63, which hashes and ids often are. They become strings.
-                fields.insert(name.clone(), Value::try_from(value).unwrap_or_else(|_| value.to_string().into()));
-            }
+        for name in self.groups() {
+            let Some(group) = captures.name(name) else { continue };
+            let value = match group.as_str().parse() {
+                Ok(number) => Value::Integer(number),
+                Err(_) => group.as_str().into(),
+            };
+            fields.insert(name.to_owned(), value);
         }
         Some(fields)
     }
-}
-
-/// Returns the value of a key in a JSON object. If there is no such key, its dots select fields of nested objects.
-fn look_up<'a>(object: &'a Json, key: &str) -> Option<&'a Json> {
-    object.get(key).or_else(|| key.split('.').try_fold(object, |inner, field| inner.get(field)))
 }
 
 /// Reports each event that a line printed by the running node matches.

@@ -8,11 +8,12 @@ use seedbed::check::Violation;
 use seedbed::event::{Crashed, Moment, On};
 use seedbed::metric::Watch;
 use seedbed::program::MainProcessKilled;
+use seedbed::scenario::Diagnostic;
 use seedbed::{NodeId, Stamp};
 use serde::{Deserialize, Serialize};
 use toml::{Table, Value};
 
-use super::events::event_name;
+use super::events::{Event, Meaning, event_name};
 
 /// A reference to an event, or to one of its fields. Validation checks that these exist.
 pub(crate) struct Use<'a> {
@@ -224,28 +225,22 @@ fn number(fields: &Table, field: &str) -> Result<i64, Violation> {
     value.as_integer().ok_or_else(not_an_integer)
 }
 
+/// The field that identifies a write in the events of [`Consistency`].
+const KEY: &str = "key";
+
 /// The events from which metrics are computed. Fault recovery time needs no events.
-#[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields)]
+#[derive(Default)]
 pub(crate) struct Metrics {
-    /// The event that counts as one unit of work for load balance. By default, each packet that reaches a node counts.
+    /// The event that counts as one unit of work for load balance.
     pub work: Option<String>,
-    /// The events that define consistency latency.
     pub consistency: Option<Consistency>,
 }
 
-/// Defines consistency latency: the time from the first `from` event of a write until all nodes of a role have printed
-/// its `to` event.
-#[derive(Clone, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+/// Defines consistency latency: the time from the first `write` event of a write until all nodes of a role have printed
+/// its `visible` event.
 pub(crate) struct Consistency {
-    /// The event that marks the start of a write. If a client prints it, the time is measured from the invocation of
-    /// the client's operation.
-    from: String,
-    /// The event that a node prints when it has the write.
-    to: String,
-    /// The field of both events that identifies the write.
-    key: String,
+    write: String,
+    visible: String,
 }
 
 /// The state of a [`Consistency`]. It maps the key of each write to the id of its span, and to the nodes that have the
@@ -254,34 +249,43 @@ pub(crate) struct Consistency {
 pub(crate) struct Writes(BTreeMap<String, (u64, BTreeSet<NodeId>)>);
 
 impl Metrics {
-    pub(crate) fn uses(&self) -> Vec<Use<'_>> {
-        let mut all = Vec::new();
-        if let Some(event) = &self.work {
-            all.push(Use::of_event("work", event));
-        }
-        if let Some(Consistency { from, to, key }) = &self.consistency {
-            all.push(Use::of_event("consistency.from", from));
-            all.push(Use::of_field("consistency.key", from, key));
-            all.push(Use::of_event("consistency.to", to));
-            all.push(Use::of_field("consistency.key", to, key));
-        }
-        all
+    /// Collects the key `metrics` of all events.
+    pub(crate) fn of(events: &BTreeMap<String, Event>) -> Result<Metrics, Diagnostic> {
+        let error = |event: &str, title: String| Diagnostic::error(title).key(format!("events.{event}.metrics"));
+        let event_for = |meaning: Meaning| {
+            let mut all = events.iter().filter(|(_, event)| event.metrics.contains(&meaning));
+            let Some((name, event)) = all.next() else { return Ok(None) };
+            if let Some((other, _)) = all.next() {
+                return Err(error(other, format!("expected one event for each meaning, found `{name}` and `{other}`")));
+            }
+            if meaning != Meaning::Work && !event.field_names().iter().any(|field| field == KEY) {
+                let help = format!("identify the write with a group `(?<{KEY}>...)` in `line`");
+                return Err(error(name, format!("the event `{name}` has no field `{KEY}`")).help(help));
+            }
+            Ok(Some(name.clone()))
+        };
+        let consistency = match (event_for(Meaning::Write)?, event_for(Meaning::Visible)?) {
+            (Some(write), Some(visible)) => Some(Consistency { write, visible }),
+            (Some(only), None) | (None, Some(only)) => {
+                return Err(error(&only, "expected events for both \"write\" and \"visible\", found one".to_owned()));
+            }
+            (None, None) => None,
+        };
+        Ok(Metrics { work: event_for(Meaning::Work)?, consistency })
     }
 }
 
 impl Consistency {
     pub(crate) fn subscribe(&self, on: &mut Watch<Writes>) {
-        let key = self.key.clone();
-        on.named(&event_name(&self.from), move |Writes(writes), spans, moment, fields| {
+        on.named(&event_name(&self.write), move |Writes(writes), spans, moment, fields| {
             let number = writes.len() as u64;
-            if let Some(write) = fields.get(&key).map(Value::to_string).filter(|write| !writes.contains_key(write)) {
+            if let Some(write) = fields.get(KEY).map(Value::to_string).filter(|write| !writes.contains_key(write)) {
                 writes.insert(write, (number, BTreeSet::new()));
                 spans.begin(moment, number);
             }
         });
-        let key = self.key.clone();
-        on.named(&event_name(&self.to), move |Writes(writes), spans, moment, fields| {
-            let Some(write) = fields.get(&key) else { return };
+        on.named(&event_name(&self.visible), move |Writes(writes), spans, moment, fields| {
+            let Some(write) = fields.get(KEY) else { return };
             let Some((number, nodes)) = writes.get_mut(&write.to_string()) else { return };
             let is_new = nodes.insert(moment.node);
             if is_new && nodes.len() == moment.group.nodes().len() {

@@ -12,7 +12,7 @@ use crate::programs::base::template::{Scope, Template};
 /// The model for a client whose output is not a history.
 const NONE: &str = "none";
 
-/// How the clients' history is checked. The keys correspond to the options of `dst check-history`.
+/// How the clients' history is checked. The keys correspond to options of `dst check-history`.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct CheckSettings {
@@ -27,20 +27,11 @@ pub(crate) struct CheckSettings {
     independent: Option<bool>,
     /// The initial value, count or elements of each object. For a bank, this is the total balance.
     initial: Option<serde_json::Value>,
-    /// Whether the balances of a bank may be negative.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    allow_negative_balances: bool,
 }
 
 impl Default for CheckSettings {
     fn default() -> CheckSettings {
-        CheckSettings {
-            model: "kv".to_owned(),
-            level: None,
-            independent: None,
-            initial: None,
-            allow_negative_balances: false,
-        }
+        CheckSettings { model: "kv".to_owned(), level: None, independent: None, initial: None }
     }
 }
 
@@ -70,10 +61,10 @@ impl CheckSettings {
     }
 
     pub(crate) fn options(&self) -> Options {
-        let CheckSettings { level, independent, allow_negative_balances, .. } = self.clone();
+        let CheckSettings { level, independent, .. } = self.clone();
         let initial = self.initial.as_ref().and_then(|initial| initial.to_string().parse().ok());
         let model = Model::named(&self.model);
-        Options { model, level, independent, initial, allow_negative_balances, ..Options::default() }
+        Options { model, level, independent, initial, ..Options::default() }
     }
 
     /// Checks that the model exists, and that the other keys apply to it.

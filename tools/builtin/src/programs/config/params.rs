@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::connect::Connect;
 use super::events::Event;
 use super::files::Contents;
-use super::folds::{Invariant, Metrics, Selector};
+use super::folds::{Invariant, Selector};
 use super::history::CheckSettings;
 use super::request::Requests;
 use super::role::{Role, Version};
@@ -62,8 +62,6 @@ pub(crate) struct Params {
     /// Properties that the events must satisfy. A violation of `one-leader` has the signature `invariant:one-leader`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) invariants: BTreeMap<String, Invariant>,
-    /// The events from which load balance and consistency latency are computed.
-    pub(crate) metrics: Option<Metrics>,
     /// What the servers printed during the setup. The first incarnations of a run share its parameters.
     #[serde(skip)]
     pub(crate) starts: RefCell<BTreeMap<NodeId, Start>>,
@@ -217,9 +215,6 @@ impl Params {
         let own_role_first = [role].into_iter().chain(self.roles.values());
         for executable in own_role_first.filter(|role| role.root.is_none()).filter_map(Role::executable) {
             program = program.install(executable.name());
-        }
-        if let Some(is_terminal) = role.terminal {
-            program = program.terminal(is_terminal);
         }
         program
     }

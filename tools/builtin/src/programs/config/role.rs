@@ -27,11 +27,9 @@ pub(crate) struct Role {
     pub count: usize,
     /// The executable: a name to look up in `PATH`, or a path relative to the working directory.
     command: Option<String>,
-    /// A binary of a Cargo workspace, as an alternative to `command`. `dst` builds it with instrumented atomics, so
-    /// that threads can also be preempted at locks.
+    /// A binary of a Cargo workspace, as an alternative to `command`: `"NAME"` in the working directory, or
+    /// `"DIRECTORY/NAME"`. `dst` builds it with instrumented atomics, so that threads can also be preempted at locks.
     bin: Option<String>,
-    /// The directory of the Cargo workspace that contains `bin`. The default is the working directory.
-    workspace: Option<String>,
     /// A directory on the host from which the role's nodes take their whole root file system, such as an exported
     /// container image. The node's disk is the writable layer above it. All commands on these nodes are looked up
     /// there.
@@ -69,8 +67,6 @@ pub(crate) struct Role {
     /// exit with one of the `exit_causes` still fails the run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restart_on_exit: bool,
-    /// Whether standard output is a terminal, which makes most programs flush each line. The default is true.
-    pub terminal: Option<bool>,
     /// Other releases of the server, by name. The fault `restart_as` switches a node to one of them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub versions: BTreeMap<String, Version>,
@@ -119,8 +115,6 @@ pub(crate) struct Version {
     command: Option<String>,
     /// A binary of a Cargo workspace, as an alternative to `command`.
     bin: Option<String>,
-    /// The directory of the Cargo workspace that contains `bin`. The default is the working directory.
-    workspace: Option<String>,
     /// Command-line arguments that replace the role's `args`.
     pub args: Option<Vec<Template>>,
 }
@@ -136,33 +130,28 @@ pub(crate) fn installed(command: &str) -> Executable {
 pub(crate) struct Source<'a> {
     pub command: Option<&'a str>,
     pub bin: Option<&'a str>,
-    pub workspace: Option<&'a str>,
 }
 
 impl<'a> Source<'a> {
     /// Reads the keys from a table that has not been validated. A value that is not a string counts as absent.
     pub(crate) fn in_table(table: &'a toml::Value) -> Source<'a> {
         let text = |key| table.get(key)?.as_str();
-        Source { command: text("command"), bin: text("bin"), workspace: text("workspace") }
+        Source { command: text("command"), bin: text("bin") }
     }
 
     pub(crate) fn executable(self) -> Option<Executable> {
         match self {
             Source { command: Some(command), .. } => Some(installed(command)),
-            Source { bin: Some(bin), workspace: Some(directory), .. } => {
-                Some(Executable::cargo(directory, bin).named(&format!("{directory}/{bin}")))
-            }
-            Source { bin, .. } => bin.map(|bin| Executable::cargo(".", bin)),
+            Source { bin, .. } => bin.map(|bin| {
+                let (workspace, name) = bin.rsplit_once('/').unwrap_or((".", bin));
+                Executable::cargo(workspace, name).named(bin)
+            }),
         }
     }
 
     /// The key that has no effect, if there is one, and why.
     pub(crate) fn first_error(self) -> Option<(&'static str, &'static str)> {
-        match self {
-            Source { command: Some(_), bin: Some(_), .. } => Some(("bin", "use either `command` or `bin`")),
-            Source { bin: None, workspace: Some(_), .. } => Some(("workspace", "it needs `bin`")),
-            _ => None,
-        }
+        (self.command.is_some() && self.bin.is_some()).then_some(("bin", "use either `command` or `bin`"))
     }
 }
 
@@ -179,7 +168,7 @@ impl Version {
     }
 
     fn source(&self) -> Source<'_> {
-        Source { command: self.command.as_deref(), bin: self.bin.as_deref(), workspace: self.workspace.as_deref() }
+        Source { command: self.command.as_deref(), bin: self.bin.as_deref() }
     }
 
     pub(crate) fn executable(&self) -> Option<Executable> {
@@ -189,7 +178,7 @@ impl Version {
 
 impl Role {
     fn source(&self) -> Source<'_> {
-        Source { command: self.command.as_deref(), bin: self.bin.as_deref(), workspace: self.workspace.as_deref() }
+        Source { command: self.command.as_deref(), bin: self.bin.as_deref() }
     }
 
     pub(crate) fn executable(&self) -> Option<Executable> {

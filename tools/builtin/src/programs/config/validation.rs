@@ -4,7 +4,7 @@
 use seedbed::scenario::{Diagnostic, suggest};
 
 use super::events::READY;
-use super::folds::Use;
+use super::folds::{Metrics, Use};
 use super::params::{BASE, Params};
 use super::request::{Place, Request};
 use super::{first_set, no_effect};
@@ -74,20 +74,14 @@ impl Params {
     }
 
     fn check_events(&self) -> Result<(), Diagnostic> {
-        for (name, event) in &self.events {
-            let error = if name == READY {
-                Diagnostic::error("the event `ready` is built in").help("set the key `ready` in a role instead")
-            } else if event.line.is_none() && event.json.is_none() {
-                Diagnostic::error("expected `line` or `json`, found neither")
-            } else {
-                continue;
-            };
-            return Err(error.key(format!("events.{name}")));
+        if self.events.contains_key(READY) {
+            let error = Diagnostic::error("the event `ready` is built in").key(format!("events.{READY}"));
+            return Err(error.help("set the key `ready` in a role instead"));
         }
-        Ok(())
+        Metrics::of(&self.events).map(drop)
     }
 
-    /// Checks the selectors, the invariants and the metrics.
+    /// Checks the selectors and the invariants.
     fn check_folds(&self) -> Result<(), Diagnostic> {
         for (name, selector) in &self.selectors {
             self.check_uses(&format!("selectors.{name}"), selector.uses())?;
@@ -98,9 +92,6 @@ impl Params {
                 return Err(Diagnostic::error(title).key(table));
             }
             self.check_uses(&table, invariant.uses())?;
-        }
-        if let Some(metrics) = &self.metrics {
-            self.check_uses("metrics", metrics.uses())?;
         }
         Ok(())
     }
@@ -200,11 +191,7 @@ impl Params {
         }
 
         let runs_nothing = client.executable().is_none() && self.steps().next().is_none();
-        let key_of_programs = first_set([
-            ("env", !client.env.is_empty()),
-            ("files", !client.files.is_empty()),
-            ("terminal", client.terminal.is_some()),
-        ]);
+        let key_of_programs = first_set([("env", !client.env.is_empty()), ("files", !client.files.is_empty())]);
         if runs_nothing && let Some(key) = key_of_programs {
             return unused(key, "a client that only connects runs no program");
         }

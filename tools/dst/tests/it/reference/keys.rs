@@ -71,7 +71,10 @@ pub(super) fn generate() -> String {
     page.extend(SECTIONS.iter().map(own_section));
 
     let (_, programs) = cases(&SCHEMA, "/properties/system").find(|(name, _)| *name == "programs").unwrap();
-    page += &keys_section("`[system]` for programs", "[Programs](scenarios/programs.md)", &programs["system"]);
+    // The top level already lists `system.name`.
+    let mut parameters = programs["system"].clone();
+    parameters["properties"].as_object_mut().unwrap().remove("name");
+    page += &keys_section("`[system]` for programs", "[Programs](scenarios/programs.md)", &parameters);
     page.extend(PROGRAM_SECTIONS.iter().map(own_section));
     for (name, workload) in cases(&programs["workload"]["items"], "") {
         if !keys(&workload["args"]).is_empty() {
