@@ -7,11 +7,9 @@
 //! | `nearest` | the passing run that differs least from the failing one |
 //! | `likelihood` | when the failure became inevitable |
 //! | `file_systems` | the file systems on which the failure still occurs |
-//! | `detection` | whether a scenario notices mutations of the environment |
 //! | `crash_states`, `metrics` | how many crash states runs have opened; the percentiles of their metrics |
 
 pub(crate) mod crash_states;
-pub(crate) mod detection;
 pub(crate) mod failing;
 pub(crate) mod file_systems;
 pub(crate) mod likelihood;

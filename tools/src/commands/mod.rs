@@ -16,7 +16,6 @@ mod list;
 #[cfg(programs)]
 mod maelstrom;
 mod man;
-mod mutate;
 mod new;
 mod origin;
 mod preflight;
@@ -79,8 +78,6 @@ enum Command {
     Explain(explain::ExplainArgs),
     /// Export a run for Wireshark, Perfetto or Jepsen's checkers
     Export(export::ExportArgs),
-    /// Check whether a scenario detects a misbehaving disk, network or clock
-    Mutate(mutate::MutateArgs),
     /// Compare the availability and consistency of two systems during a partition
     Compare(compare::CompareArgs),
     /// Validate scenario files without running them
@@ -109,11 +106,10 @@ enum Command {
 }
 
 /// The commands, as the help groups them.
-const GROUPS: [(&str, &[&str]); 4] = [
+const GROUPS: [(&str, &[&str]); 3] = [
     ("Find bugs", &["sweep", "test", "merge", "compare", "maelstrom", "check-history"]),
     ("Understand a failure", &["replay", "shrink", "explain", "export"]),
     ("Write scenarios and systems", &["list", "new", "check"]),
-    ("Test the tests", &["mutate"]),
 ];
 
 /// Parses the arguments. clap has no groups of commands, so the help gets them from a template.
@@ -231,7 +227,6 @@ fn dispatch(command: Command, systems: &[Box<dyn DynSystem>], console: &Console,
         Command::Explain(args) => explain::run(&args, &registry, console, workers),
         Command::Export(args) => export::run(&args, &registry, console, workers),
         Command::Shrink(args) => shrink::run(&args, &registry, console, workers),
-        Command::Mutate(args) => mutate::run(&args, &registry, console, workers),
         Command::Compare(args) => compare::run(&args, &registry, console),
         Command::Check(args) => check::run(&args, &registry, console),
         Command::CheckHistory(args) => check_history::run(&args, console),

@@ -1,8 +1,8 @@
-//! `dst mutate`.
+//! Mutations of the environment, which `--planted` enables.
 
 use std::process::Command;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::root;
 
@@ -14,14 +14,12 @@ fn dst(line: &str) -> (i32, String) {
     (output.status.code().unwrap(), String::from_utf8(output.stdout).unwrap())
 }
 
-fn rows(line: &str) -> Vec<Value> {
-    dst(line).1.lines().map(|line| serde_json::from_str(line).expect(line)).collect()
-}
-
 #[test]
 fn a_noticed_mutation_replays() {
-    let rows = rows("mutate scenarios/journal/power-loss.toml --seeds 1 --json");
-    assert_eq!(json!([rows[0]["mutation"], rows[0]["verdict"]]), json!(["world.sync-does-nothing", "noticed"]));
-    let (code, out) = dst(rows[0]["replay"].as_str().unwrap().strip_prefix("cargo dst ").unwrap());
-    assert!(code == 1 && out.contains(rows[0]["signature"].as_str().unwrap()), "{out}");
+    let (_, out) = dst("sweep scenarios/journal/power-loss.toml --seeds 1 --planted world.sync-does-nothing --json");
+    let summary: Value = serde_json::from_str(out.lines().last().unwrap()).unwrap();
+    let search = &summary["planted"][0];
+    assert_eq!(search["found"], true, "{summary}");
+    let (code, out) = dst(search["first"]["replay"].as_str().unwrap().strip_prefix("cargo dst ").unwrap());
+    assert!(code == 1 && out.contains(search["first"]["signature"].as_str().unwrap()), "{out}");
 }

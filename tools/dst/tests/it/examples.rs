@@ -272,10 +272,6 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
             // One for each shard.
             if has("--shard") { &["--seeds", "4"] } else { &["--seeds", "1"] }
         }
-        ["mutate", ..] => {
-            remove("--seeds");
-            &["--seeds", "1"]
-        }
         ["test", "--", command] if command.contains('/') => &[],
         ["test", ..] => {
             remove("--seeds");

@@ -264,8 +264,8 @@ fn a_known_failure_fails_no_command() {
     let directory = Directory::new("fails = \"always\"\n[expect]\nknown = [{ continue_after = 'always' }]");
     let passes = directory.dst("shrink @/s.toml 0", Exit::BadInput);
     assert!(passes.err.contains("the run of seed 0 passes"), "{}", passes.err);
-    directory.dst("mutate @/s.toml --seeds 1", Exit::Passed);
-    Directory::new("fails = \"always\"").dst("mutate @/s.toml --seeds 1", Exit::BugFound);
+    directory.dst("sweep @/s.toml --seeds 1", Exit::Passed);
+    Directory::new("fails = \"always\"").dst("sweep @/s.toml --seeds 1", Exit::BugFound);
 }
 
 #[test]
