@@ -30,7 +30,6 @@ pub(crate) struct FrozenFault {
 pub(crate) fn freeze(scenario: &Scenario, plan: &Plan, frozen: &Frozen, faults: &[FrozenFault]) -> String {
     let file = ScenarioFile {
         description: plan.description.clone(),
-        replay: None,
         system: plan.system.get_ref().clone(),
         run: table(&RunTable { preemptions: None, ..plan.run.clone() }),
         preemptions: plan.run.preemptions.clone(),
@@ -41,6 +40,7 @@ pub(crate) fn freeze(scenario: &Scenario, plan: &Plan, frozen: &Frozen, faults: 
         faults: faults.iter().map(fault_entry).collect(),
         expect: plan.expect.clone(),
         frozen: Some(frozen.clone()),
+        ..ScenarioFile::default()
     };
     format!(
         "# A frozen run of {} with seed {}. All draws are fixed, and the faults are the ones that were injected.\n\

@@ -40,7 +40,7 @@ pub use counters::{
 pub(crate) use draw::setup_seed;
 pub use error::{Place, ScenarioError, suggest};
 pub use examine::{Examined, examine};
-pub use file::{FaultEntry, ScenarioFile, WorkloadEntry};
+pub use file::{FaultEntry, Part, ScenarioFile, WorkloadEntry};
 pub(crate) use freeze::freeze;
 pub use known::Known;
 pub use max_down::MaxDown;

@@ -1,5 +1,6 @@
 //! `dst new`: creates a scenario, a crate with a native system, or workflows for GitHub Actions from templates.
 
+mod presets;
 mod programs;
 mod scenario;
 mod system;
@@ -79,7 +80,7 @@ pub(crate) struct NewScenarioArgs {
 }
 
 fn system_help() -> String {
-    let presets = programs::presets().collect::<Vec<_>>().join(", ");
+    let presets = presets::names().collect::<Vec<_>>().join(", ");
     format!(
         "A preset for an installed server ({presets}), `programs` for any other server, or a native system that `cargo \
          dst list` shows"
@@ -124,12 +125,12 @@ pub(crate) fn run(args: &NewArgs, registry: &Registry<'_>, console: &Console) ->
 fn write_scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
     let entry = registry.get(&args.system);
     // A system takes precedence over a preset of the same name.
-    let preset = if entry.is_some() { None } else { programs::preset(&args.system) };
+    let preset = if entry.is_some() { None } else { presets::text(&args.system) };
     if entry.is_none() && args.system == "maelstrom" {
         let help = "`cargo dst maelstrom --output FILE` generates a scenario from Maelstrom's options";
         return Err(BadInput::error("the system `maelstrom` has no scenario template", help));
     } else if entry.is_none() && preset.is_none() && args.system != programs::SYSTEM {
-        let known = registry.names().chain([programs::SYSTEM]).chain(programs::presets().map(|name| name as &str));
+        let known = registry.names().chain([programs::SYSTEM]).chain(presets::names().map(|name| name as &str));
         let help =
             help_for_omitted(&args.system).unwrap_or_else(|| suggest(&args.system, "systems and presets", known));
         return Err(BadInput::error(format!("unknown system `{}`", args.system), help));
@@ -152,10 +153,10 @@ fn write_scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Con
     let file = scenarios::of(&args.system, name);
     let path = file.display().to_string();
     let text = match (entry, preset) {
-        (Some(entry), _) if args.no_swarm => scenario::crashes(entry, name)?,
-        (Some(entry), _) => scenario::swarm(entry, name)?,
+        (Some(entry), _) if args.no_swarm => scenario::crashes(entry)?.to_string(),
+        (Some(entry), _) => scenario::swarm(entry)?.to_string(),
         (None, Some(preset)) => preset,
-        (None, None) => programs::text(&args.server)?,
+        (None, None) => programs::for_command(&args.server)?.to_string(),
     };
     output::prepare_directory(files::directory(&file))?;
     Destination::check(&file, Kind::Template)?.write(text)?;

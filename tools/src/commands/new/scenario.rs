@@ -1,89 +1,139 @@
-//! The scenario that `dst new scenario` writes: it runs as it is, and comments suggest more settings.
-//!
-//! Comments begin with `# `. TOML lines to uncomment begin with `#` and no space.
-
-use std::fmt::Write;
+//! The scenario that `dst new scenario` writes for a native system. It runs as it is, and comments suggest more settings.
 
 use anyhow::Result;
 use seedbed::Time;
-use seedbed::scenario::{Every, FaultEntry, RunTable, When, WorkloadEntry};
+use seedbed::scenario::{Bounds, Every, FaultEntry, Part, RunTable, ScenarioFile, When, WorkloadEntry};
 use seedbed::system::{Description, EventInfo, Instance};
 use toml::{Table, Value, toml};
 
 use crate::base::exit::BadInput;
-use crate::base::text::{WIDTH, list, toml_comment};
+use crate::base::text::{WIDTH, list};
 use crate::catalog::registry::Entry;
 use crate::catalog::settings::{Setting, Settings};
 
-/// The first lines of a scenario.
-fn head(name: &str, about: &str) -> String {
-    format!(
-        "# {name}: describe the faults here, and the properties that must hold despite them.\n\
-         # For the format of this file, see \"Scenario files\" in the Seedbed book.\n\
-         description = \"{about}\"\n\n"
-    )
-}
+const DESCRIPTION: &str = "\
+Describe the faults here, and the properties that must hold despite them.
+For the format of this file, see \"Scenario files\" in the Seedbed book.";
 
-const EXPECT: &str = "\
-# Bounds on the number of faults, events and operations in a whole sweep. A plain number is a minimum, and
-# { max = 0 } means that something must never happen. Use [expect.run] for bounds that apply to each run.
-[expect.sweep]
-ops_ok = 10
+const SWARM: &str = "\
+Each run uses a random subset of the faults that the system tolerates. The values below are what the
+system declares for its default parameters. Set each kind of fault to `true`, `false` or a target.";
+
+const GENERATED: &str = "\
+The swarm also chooses the workloads and their arguments, and the keys of [run]. A [[workload]] in
+this file replaces the generated workload of its phase, and a [[fault]] is added to the generated faults.";
+
+const RUN: &str = "\
+How long faults are injected, how long the system then has to recover, and how many nodes of one role
+may be down at the same time. Any value can be a random draw, such as
+{ draw = [\"5s\", \"20s\"] } or { one_of = [1, 2] }.";
+
+const WORKLOADS: &str = "\
+The clients' workloads, in the phases \"setup\" (before any fault), \"main\" and \"final\" (after the
+faults heal). A phase without a workload runs the system's suggested workload, shown below.
 ";
 
-/// The text of a scenario with a periodic crash.
+const FAULTS: &str = "\
+The faults. A target is a node, a role, a selector (resolved when the fault is injected), or a draw
+such as \"random(2, server)\". `when` triggers a fault on an event, and `while` restricts it to the duration
+of another fault. The target `self` is the node that reported the event.
+";
+
+const EXPECT: &str = "\
+Bounds on the number of faults, events and operations in a whole sweep. A plain number is a minimum, and
+{ max = 0 } means that something must never happen. Use [expect.run] for bounds that apply to each run.";
+
+/// The parts that all scenarios have. `[system]` sets only the parameters that are `needed`.
+fn outline(system: &Description, about: &str, needed: Table) -> ScenarioFile {
+    let comments = [(Part::Description, DESCRIPTION), (Part::System, &system.doc), (Part::Expect, EXPECT)];
+    let mut file = ScenarioFile { description: about.to_owned(), system: needed, ..ScenarioFile::default() };
+    file.comments.extend(comments.map(|(part, text)| (part, text.to_owned())));
+    file.system.insert("name".to_owned(), system.name.as_str().into());
+    file.expect.sweep.insert("ops_ok".to_owned(), Bounds::at_least(10));
+    file
+}
+
+/// A scenario with a periodic crash.
 ///
 /// # Errors
 ///
 /// If the system needs parameters without defaults that are not numbers.
-pub(crate) fn crashes(entry: &Entry<'_>, name: &str) -> Result<String> {
+pub(super) fn crashes(entry: &Entry<'_>) -> Result<ScenarioFile> {
     let (instance, needed) = instance(entry)?;
-    let description = &entry.description;
-    let mut text = head(name, "A server crashes periodically") + &system(description, instance.params(), &needed);
+    let system = &entry.description;
+    let target = main_role(instance.as_ref());
     let RunTable { main, quiet, .. } = RunTable::default();
-    let _ = write!(
-        text,
-        "# How long faults are injected, how long the system then has to recover, and how many nodes of one role\n\
-         # may be down at the same time. Any value can be a random draw, such as\n\
-         # {{ draw = [\"5s\", \"20s\"] }} or {{ one_of = [1, 2] }}.\n\
-         [run]\n#main = \"{main}\"\n#quiet = \"{quiet}\"\nmax_down = 1\n\n\
-         # The properties of every link.\n\
-         #[network]\n#latency = {{ uniform = [\"100us\", \"2ms\"] }}\n#loss = 0.01\n\n"
-    );
-    text += &workloads(description);
-    text += &faults(description, instance.as_ref(), &main_role(instance.as_ref()));
-    Ok(text + EXPECT + "crash = 1\n")
+    let (main, quiet, any) = (main.to_string(), quiet.to_string(), format!("random({target})"));
+    let examples = ScenarioFile {
+        system: optional_parameters(instance.as_ref(), &needed),
+        run: toml! { main = main quiet = quiet },
+        network: toml! { latency = { uniform = ["100us", "2ms"] } loss = 0.01 },
+        workloads: system.suggested.iter().map(WorkloadEntry::from).collect(),
+        faults: examples(own_event(&system.events), &target),
+        ..ScenarioFile::default()
+    };
+    let crashes = FaultEntry {
+        name: Some("crashes".to_owned()),
+        every: Some(between(1_000, 3_000)),
+        lasts: Some(between(100, 1_000)),
+        ..FaultEntry::new(toml! { crash = any })
+    };
+    let mut file = ScenarioFile {
+        run: toml! { max_down = 1 },
+        faults: vec![crashes],
+        examples: Some(examples.into()),
+        ..outline(system, "A server crashes periodically", needed)
+    };
+    file.expect.sweep.insert("crash".to_owned(), Bounds::at_least(1));
+
+    let nodes: Vec<String> = instance.nodes().into_iter().map(|node| node.name).collect();
+    let events: Vec<String> = system.events.iter().map(|event| event.name.clone()).collect();
+    let of_workloads = lists([("workloads", &system.workloads), ("operations", &system.ops)]);
+    let of_faults =
+        lists([("nodes", &nodes), ("roles", &system.roles), ("selectors", &system.selectors), ("events", &events)]);
+    file.comments.extend([
+        (Part::Run, RUN.to_owned()),
+        (Part::Network, "The properties of every link.".to_owned()),
+        (Part::Workloads, format!("{WORKLOADS}{of_workloads}")),
+        (Part::Faults, format!("{FAULTS}{of_faults}")),
+    ]);
+    Ok(file)
 }
 
-/// The text of a scenario with a generated swarm. Its comments show what the system declares.
+/// A scenario with a generated swarm. Its comments show what the system declares.
 ///
 /// # Errors
 ///
 /// As [`crashes`].
-pub(crate) fn swarm(entry: &Entry<'_>, name: &str) -> Result<String> {
+pub(super) fn swarm(entry: &Entry<'_>) -> Result<ScenarioFile> {
     let (instance, needed) = instance(entry)?;
-    let mut params = instance.params();
+    let mut params = optional_parameters(instance.as_ref(), &needed);
     for Setting { name, swarm, .. } in Settings::of(entry.system).parameters {
-        // A parameter without a default must be set in the file, so its value is not replaced.
         if let Some(draw) = swarm
-            && !needed.contains_key(&name)
             && let Some(value) = nested_value(&mut params, &name)
         {
             *value = draw;
         }
     }
+    let declared = Table::try_from(instance.swarm())?;
+    let examples = ScenarioFile { system: params, swarm: Some(declared), ..ScenarioFile::default() };
 
-    let mut text = head(name, "Random settings, and a random mix of all faults that the system tolerates");
-    text += "# The swarm draws each parameter that is shown with a draw, unless this file sets it.\n";
-    text += &system(&entry.description, params, &needed);
-    text += "# Each run uses a random subset of the faults that the system tolerates. The values below are what the\n\
-             # system declares for its default parameters. Set each kind of fault to `true`, `false` or a target.\n\
-             [swarm]\n";
-    text += &disabled(&toml::to_string(&instance.swarm())?);
-    text += "\n# The swarm also chooses the workloads and their arguments, and the keys of [run]. A [[workload]] in\n\
-             # this file replaces the generated workload of its phase, and a [[fault]] is added to the generated\n\
-             # faults.\n\n";
-    Ok(text + EXPECT)
+    let about = "Random settings, and a random mix of all faults that the system tolerates";
+    let mut file = outline(&entry.description, about, needed);
+    file.swarm = Some(Table::new());
+    file.examples = Some(examples.into());
+    let draws = "The swarm draws each parameter that is shown with a draw, unless this file sets it.";
+    file.comments.extend([
+        (Part::System, format!("{}\n{draws}", entry.description.doc)),
+        (Part::Swarm, SWARM.to_owned()),
+        (Part::Workloads, GENERATED.to_owned()),
+    ]);
+    Ok(file)
+}
+
+/// The parameters that have defaults, with these.
+fn optional_parameters(instance: &dyn Instance, needed: &Table) -> Table {
+    instance.params().into_iter().filter(|(key, _)| !needed.contains_key(key)).collect()
 }
 
 /// The value at a dotted path, such as `raft.tick`.
@@ -114,75 +164,6 @@ fn instance(entry: &Entry<'_>) -> Result<(Box<dyn Instance>, Table)> {
             }
         };
     }
-}
-
-/// The table `[system]`. Only the `needed` parameters are set, and the others are commented out.
-fn system(description: &Description, params: Table, needed: &Table) -> String {
-    let mut text = format!("{}[system]\nname = {}\n", toml_comment(&description.doc), quoted(&description.name));
-    let (tables, values): (Vec<_>, Vec<_>) =
-        params.into_iter().partition(|(_, value)| value.is_table() && !is_draw(value));
-    for (key, value) in values {
-        let line = format!("{key} = {value}\n");
-        text += &if needed.contains_key(&key) { line } else { disabled(&line) };
-    }
-    for (name, table) in tables {
-        let _ = write!(text, "\n#[system.{name}]\n");
-        for (key, value) in table.as_table().into_iter().flatten() {
-            text += &disabled(&format!("{key} = {value}"));
-        }
-    }
-    text + "\n"
-}
-
-fn is_draw(value: &Value) -> bool {
-    ["limits", "one_of", "chance"].iter().any(|kind| value.get(kind).is_some())
-}
-
-/// Comments out each line of a setting.
-fn disabled(setting: &str) -> String {
-    setting.lines().map(|line| format!("#{line}\n")).collect()
-}
-
-fn workloads(description: &Description) -> String {
-    let mut text =
-        "# The clients' workloads, in the phases \"setup\" (before any fault), \"main\" and \"final\" (after the\n\
-         # faults heal). A phase without a workload runs the system's suggested workload, shown below.\n"
-            .to_owned();
-    text += &comment("workloads", &description.workloads);
-    text += &comment("operations", &description.ops);
-    for suggested in &description.suggested {
-        text += &disabled(&WorkloadEntry::from(suggested).to_string());
-        text += "\n";
-    }
-    text
-}
-
-fn faults(description: &Description, instance: &dyn Instance, target: &str) -> String {
-    let nodes: Vec<String> = instance.nodes().into_iter().map(|node| node.name).collect();
-    let mut text =
-        "# The faults. A target is a node, a role, a selector (resolved when the fault is injected), or a draw\n\
-         # such as \"random(2, server)\".\n"
-            .to_owned();
-    text += &comment("nodes", &nodes);
-    text += &comment("roles", &description.roles);
-    text += &comment("selectors", &description.selectors);
-    let any = format!("random({target})");
-    let crashes = FaultEntry {
-        name: Some("crashes".to_owned()),
-        every: Some(between(1_000, 3_000)),
-        lasts: Some(between(100, 1_000)),
-        ..FaultEntry::new(toml! { crash = any })
-    };
-    let _ = writeln!(text, "{crashes}");
-
-    text += "# More examples. `when` triggers a fault on an event, and `while` restricts it to the duration of\n\
-             # another fault. The target `self` is the node that reported the event.\n";
-    text += &comment("events", &description.events.iter().map(|event| event.name.clone()).collect::<Vec<_>>());
-    for example in examples(own_event(&description.events), target) {
-        text += &disabled(&example.to_string());
-        text += "\n";
-    }
-    text
 }
 
 /// Faults for the user to enable. They are aimed at the role `target`, and at an event if the system has one.
@@ -236,17 +217,12 @@ fn main_role(instance: &dyn Instance) -> String {
     roles.into_iter().max_by_key(|role| count(role)).cloned().unwrap_or_else(|| "all".to_owned())
 }
 
-/// A list of names as comment lines.
-fn comment(title: &str, names: &[String]) -> String {
-    if names.is_empty() {
-        return String::new();
-    }
-    let width = title.len() + 4;
-    toml_comment(&list(WIDTH, &format!("{title}:"), width, names.iter().cloned(), ", "))
-}
-
-fn quoted(text: &str) -> String {
-    Value::String(text.to_owned()).to_string()
+/// Lists of names, each after its title. An empty list is left out.
+fn lists<const N: usize>(all: [(&str, &Vec<String>); N]) -> String {
+    let titled = |(title, names): (&str, &Vec<String>)| {
+        list(WIDTH, &format!("{title}:"), title.len() + 4, names.iter().cloned(), ", ")
+    };
+    all.into_iter().filter(|(_, names)| !names.is_empty()).map(titled).collect()
 }
 
 #[cfg(test)]
@@ -285,7 +261,7 @@ mod tests {
     fn parameters_without_defaults_are_given_a_value() {
         let systems: Vec<Box<dyn DynSystem>> = vec![Box::new(Bare)];
         let registry = Registry::new(&systems);
-        let text = crashes(&registry.entries()[0], "x").unwrap();
+        let text = crashes(&registry.entries()[0]).unwrap().to_string();
         assert!(text.contains("\nclients = 3\n") && text.contains("\nnodes = 3\n"), "{text}");
         assert!(text.contains("crash = \"random(node)\""), "{text}");
         let draft = Draft::new(Source::new("x.toml", &text));

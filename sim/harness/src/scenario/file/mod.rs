@@ -1,9 +1,11 @@
 //! A scenario as data that a tool builds or edits, and then writes to a file.
 //!
 //! Every scenario that Seedbed generates is a [`ScenarioFile`]: frozen runs, the candidates of the shrinker, and the
-//! scenarios of `dst test` and `dst maelstrom`. `write` has the one implementation of its text.
+//! scenarios of `dst new`, `dst test` and `dst maelstrom`. `write` has the one implementation of its text.
 
 mod write;
+
+use std::collections::BTreeMap;
 
 use seedbed_core::base::{Phase, Time};
 use seedbed_core::kernel::ListedPreemption;
@@ -45,6 +47,8 @@ pub struct ScenarioFile {
     pub replay: Option<Replay>,
     /// `[system]`: the name of the system and its parameters.
     pub system: Table,
+    /// `[swarm]`, which has an effect even if it is empty.
+    pub swarm: Option<Table>,
     /// `[run]`, without its key `preemptions`.
     pub run: Table,
     /// The key `preemptions` of `[run]`. Without a list, the seed draws them.
@@ -66,6 +70,31 @@ pub struct ScenarioFile {
     pub expect: Expect,
     /// `[frozen]`.
     pub frozen: Option<Frozen>,
+    /// The comments above the parts of the file, without their `#`.
+    #[serde(skip)]
+    pub comments: BTreeMap<Part, String>,
+    /// Further settings that the reader may enable. They are written after those of the same part, and each of their
+    /// lines begins with `#` and no space.
+    #[serde(skip)]
+    pub examples: Option<Box<ScenarioFile>>,
+}
+
+/// A part of a [`ScenarioFile`]: a top-level key with all of its tables.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(missing_docs, reason = "each is named after a field of `ScenarioFile`")]
+pub enum Part {
+    Description,
+    Replay,
+    System,
+    Swarm,
+    Run,
+    Network,
+    Disk,
+    CrashStates,
+    Workloads,
+    Frozen,
+    Faults,
+    Expect,
 }
 
 impl ScenarioFile {
@@ -73,7 +102,7 @@ impl ScenarioFile {
     ///
     /// # Errors
     ///
-    /// Fails if the text is not TOML, or has something that this type cannot hold, such as `[swarm]` or a drawn `at`.
+    /// Fails if the text is not TOML, or has something that this type cannot hold, such as a drawn `at`.
     pub fn read(path: &str, text: &str) -> Result<ScenarioFile, ScenarioError> {
         let mut file: ScenarioFile = super::read(path, text)?;
         if let Some(listed) = file.run.remove("preemptions") {
@@ -128,7 +157,7 @@ impl From<&Suggested> for WorkloadEntry {
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FaultEntry {
-    /// A line that is written as a comment above the entry.
+    /// The comment above the entry, without its `#`.
     #[serde(skip)]
     pub comment: Option<String>,
     /// `name`.

@@ -10,7 +10,7 @@ use serde::{Serialize, Serializer};
 use toml::ser::ValueSerializer;
 use toml::{Table, Value};
 
-use super::{FaultEntry, ScenarioFile, WorkloadEntry};
+use super::{FaultEntry, Part, ScenarioFile, WorkloadEntry};
 use crate::scenario::plan::{Every, Expect, Frozen, Replay};
 
 /// The longest value that shares one line with its key. With the key, such a line stays within 120 columns.
@@ -19,28 +19,77 @@ const MAX_INLINE: usize = 80;
 /// The arguments that say what a fault strikes. They precede its other arguments, which are in alphabetical order.
 const LEADING_ARGUMENTS: [&str; 6] = ["name", "nodes", "groups", "from", "to", "on"];
 
+/// The order in which the parts are written.
+const PARTS: [Part; 12] = [
+    Part::Description,
+    Part::Replay,
+    Part::System,
+    Part::Swarm,
+    Part::Run,
+    Part::Network,
+    Part::Disk,
+    Part::CrashStates,
+    Part::Workloads,
+    Part::Frozen,
+    Part::Faults,
+    Part::Expect,
+];
+
 impl Display for ScenarioFile {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        // The blocks are separated by empty lines.
-        let mut blocks = Vec::new();
-        if !self.description.is_empty() {
-            blocks.push(line("description", &self.description));
-        }
-        blocks.extend(self.replay.as_ref().map(Replay::to_string));
-        add_system_table(&mut blocks, "[system]", "system", &self.system);
-
-        let preemptions = self.preemptions.as_ref().map(|listed| one_per_line("preemptions", listed));
-        add_block(&mut blocks, "[run]", lines(&self.run) + &preemptions.unwrap_or_default());
-        add_block(&mut blocks, "[network]", lines(&self.network));
-        add_block(&mut blocks, "[disk]", lines(&self.disk));
-        add_block(&mut blocks, "[crash_states]", lines(&self.crash_states));
-
-        blocks.extend(self.workloads.iter().map(WorkloadEntry::to_string));
-        blocks.extend(self.frozen.as_ref().map(frozen_table));
-        blocks.extend(self.faults.iter().map(FaultEntry::to_string));
-        add_expectations(&mut blocks, &self.expect);
-        f.write_str(&blocks.join("\n"))
+        let parts: Vec<String> = PARTS.iter().map(|&part| self.text_of(part)).filter(|text| !text.is_empty()).collect();
+        f.write_str(&parts.join("\n"))
     }
+}
+
+impl ScenarioFile {
+    /// The text of a part, with its comment and its examples.
+    fn text_of(&self, part: Part) -> String {
+        let mut blocks = self.blocks(part);
+        for example in self.examples.iter().flat_map(|examples| examples.blocks(part)) {
+            // Unlike an entry of an array, a table cannot be repeated, so its examples follow its own keys.
+            let (header, keys) = example.split_once('\n').expect("a block ends with a line break");
+            match blocks.iter_mut().find(|block| !header.starts_with("[[") && block.lines().next() == Some(header)) {
+                Some(table) => *table += &commented_out(keys),
+                None => blocks.push(commented_out(&example)),
+            }
+        }
+        self.comments.get(&part).map(|text| comment(text)).unwrap_or_default() + &blocks.join("\n")
+    }
+
+    /// The tables and entries of a part, which empty lines separate.
+    fn blocks(&self, part: Part) -> Vec<String> {
+        let mut blocks = Vec::new();
+        match part {
+            Part::Description if self.description.is_empty() => {}
+            Part::Description => blocks.push(line("description", &self.description)),
+            Part::Replay => blocks.extend(self.replay.as_ref().map(Replay::to_string)),
+            Part::System => add_system_table(&mut blocks, "[system]", "system", &self.system),
+            Part::Swarm => blocks.extend(self.swarm.as_ref().map(|swarm| format!("[swarm]\n{}", lines(swarm)))),
+            Part::Run => {
+                let preemptions = self.preemptions.as_ref().map(|listed| one_per_line("preemptions", listed));
+                add_block(&mut blocks, "[run]", lines(&self.run) + &preemptions.unwrap_or_default());
+            }
+            Part::Network => add_block(&mut blocks, "[network]", lines(&self.network)),
+            Part::Disk => add_block(&mut blocks, "[disk]", lines(&self.disk)),
+            Part::CrashStates => add_block(&mut blocks, "[crash_states]", lines(&self.crash_states)),
+            Part::Workloads => blocks.extend(self.workloads.iter().map(WorkloadEntry::to_string)),
+            Part::Frozen => blocks.extend(self.frozen.as_ref().map(frozen_table)),
+            Part::Faults => blocks.extend(self.faults.iter().map(FaultEntry::to_string)),
+            Part::Expect => add_expectations(&mut blocks, &self.expect),
+        }
+        blocks
+    }
+}
+
+/// Formats a text as a comment. TOML allows no control characters there.
+fn comment(text: &str) -> String {
+    text.lines().map(|line| format!("# {}\n", line.replace(char::is_control, " "))).collect()
+}
+
+/// Disables the lines that are not comments already.
+fn commented_out(text: &str) -> String {
+    text.lines().map(|line| if line.starts_with("# ") { format!("{line}\n") } else { format!("#{line}\n") }).collect()
 }
 
 /// Writes the table `[replay]`, with its header.
@@ -75,8 +124,8 @@ impl Display for WorkloadEntry {
 /// Writes the entry, with its comment and its header.
 impl Display for FaultEntry {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        if let Some(comment) = &self.comment {
-            writeln!(f, "# {comment}")?;
+        if let Some(text) = &self.comment {
+            f.write_str(&comment(text))?;
         }
         writeln!(f, "[[fault]]")?;
         write_optional(f, "name", self.name.as_ref())?;
@@ -226,7 +275,7 @@ fn inline(value: &impl Serialize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::ScenarioFile;
+    use super::{Part, ScenarioFile};
 
     fn rewritten(text: &str) -> String {
         let file = ScenarioFile::read("in.toml", text).unwrap();
@@ -293,8 +342,26 @@ known = ["panic"]
     }
 
     #[test]
+    fn comments_precede_a_part_and_examples_follow_its_settings() {
+        let read = |text| ScenarioFile::read("in.toml", text).unwrap();
+        let settings = read("system.name = 'kv'\nswarm = {}\n[[workload]]\nname = 'a'");
+        let examples = read("system.servers = 3\nnetwork.loss = 0.5\n[[workload]]\nname = 'b'");
+        let comments = [(Part::System, "One\ntwo\0".to_owned()), (Part::Run, "Nothing".to_owned())].into();
+        let text = ScenarioFile { comments, examples: Some(examples.into()), ..settings.clone() }.to_string();
+        let expected = "# One\n# two \n[system]\nname = \"kv\"\n#servers = 3\n\n[swarm]\n\n# Nothing\n\n\
+                        #[network]\n#loss = 0.5\n\n[[workload]]\nname = \"a\"\n\n#[[workload]]\n#name = \"b\"\n";
+        assert_eq!(text, expected);
+        assert_eq!(ScenarioFile::read("out.toml", &text).unwrap(), settings);
+    }
+
+    #[test]
     fn what_the_type_cannot_hold_is_an_error_and_not_dropped() {
-        for text in ["[swarm]", "[fault]\nat = '1s'", "[[fault]]\ntimes = 2\ndo = {}", "run.preemptions = 1"] {
+        for text in [
+            "[[fault]]\nat.draw = [1, 2]\ndo = {}",
+            "[fault]\nat = '1s'",
+            "[[fault]]\ntimes = 2\ndo = {}",
+            "run.preemptions = 1",
+        ] {
             assert!(ScenarioFile::read("in.toml", text).is_err(), "{text}");
         }
     }
