@@ -35,7 +35,7 @@ impl Features {
             "terminate" | "kill_process" | "preempt" | "restart_as" => has_programs,
             "action" => !description.actions.is_empty(),
             // `[run] failpoints` enables failpoints without this fault.
-            "buggify" => false,
+            "failpoints" => false,
             _ => true,
         };
         // A built-in system declares the operations of all its models, of which a scenario can use only a few.

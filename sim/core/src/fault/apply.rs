@@ -61,7 +61,7 @@ pub fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
             }
         }
         Fault::Wipe(nodes) => world::crash(nodes, Crash::Disk),
-        Fault::PowerCycle(nodes) => {
+        Fault::CrashRestart(nodes) => {
             // A process that another fault has killed stays down until that fault ends.
             let stays_down = |node: NodeId| !world::with(|world| world.kernel.is_up(node)) && hooks.is_held_down(node);
             let booting: Vec<NodeId> = nodes.iter().copied().filter(|&node| !stays_down(node)).collect();
@@ -115,7 +115,7 @@ pub fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
             world::crash(&nodes.iter().copied().filter(has_ended).collect::<Vec<_>>(), Crash::Power);
             boot_unless_held_down(nodes, hooks);
         }
-        Fault::KillProcess { .. } | Fault::PowerCycle(_) | Fault::RestartAs { .. } | Fault::Action { .. } => {}
+        Fault::KillProcess { .. } | Fault::CrashRestart(_) | Fault::RestartAs { .. } | Fault::Action { .. } => {}
         Fault::Reconfigure { nodes, .. } => restart_with(nodes, id, None, Crash::Power, hooks),
         _ => switch(id, fault, Switch::Off),
     }
@@ -207,7 +207,7 @@ fn switch(id: u32, fault: &Resolved, to: Switch) {
     let foreign = world::with(|world| {
         let mut wakers = Vec::new();
         match fault {
-            Fault::Buggify(points) => {
+            Fault::Failpoints(points) => {
                 world.probes.force_failpoints(world.seed, if on { 1 } else { -1 }, |name| glob_matches(points, name))
             }
             Fault::Partition { in_flight, .. } | Fault::OneWay { in_flight, .. } => {

@@ -60,7 +60,7 @@ impl<N> Fault<N> {
             | Fault::Kill(nodes)
             | Fault::Terminate(nodes)
             | Fault::KillProcess { nodes, matching: None }
-            | Fault::PowerCycle(nodes)
+            | Fault::CrashRestart(nodes)
             | Fault::Wipe(nodes)
             | Fault::Pause(nodes)
             | Fault::Preempt(nodes)
@@ -92,7 +92,7 @@ impl<N> Fault<N> {
                 format!("{name} {action}{args}{on}")
             }
             Fault::Message(fault) => format!("{} the message", fault.name()),
-            Fault::Buggify(points) => format!("{name} {points}"),
+            Fault::Failpoints(points) => format!("{name} {points}"),
             Fault::SlowCpu { nodes, poll } => format!("{name} {} {poll} a poll", list(nodes)),
             Fault::Disk { nodes, set } => {
                 let set = toml::Value::try_from(set).map(|value| value.to_string()).unwrap_or_default();
@@ -119,8 +119,10 @@ impl<N> Nemesis<N> {
         let (name, nodes) = (self.name(), list(self.nodes()));
         match self {
             Nemesis::Halves(_) | Nemesis::Bridge(_) | Nemesis::Swizzle(_) => format!("{name} {nodes}"),
-            Nemesis::CrashLoop { up, down, .. } => format!("{name} {nodes}, {up} up and {down} down"),
-            Nemesis::RollingPowerCycle { down, pause, .. } => format!("{name} {nodes}, {down} down and {pause} apart"),
+            Nemesis::CrashLoop { up, down, rolling: false, .. } => format!("{name} {nodes}, {up} up and {down} down"),
+            Nemesis::CrashLoop { up, down, rolling: true, .. } => {
+                format!("{name} {nodes}, rolling, {down} down and {up} apart")
+            }
         }
     }
 }

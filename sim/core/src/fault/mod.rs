@@ -48,8 +48,8 @@ pub enum Fault<N> {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         matching: Option<String>,
     },
-    /// Cuts the power to the nodes and restarts them immediately. Their memory is lost, and unsynced data may be lost.
-    PowerCycle(N),
+    /// Crashes the nodes as `crash` does, and restarts them immediately. It does not count against `max_down`.
+    CrashRestart(N),
     /// Crashes the nodes and erases their disks. The nodes restart with empty disks when the fault is undone.
     Wipe(N),
     /// Suspends all tasks on the nodes, like a long garbage collection pause. Clocks and the network keep running. The
@@ -171,8 +171,8 @@ pub enum Fault<N> {
         #[serde(default = "all_files")]
         files: String,
     },
-    /// Power-cycles the nodes and restarts them with different parameters. When the fault is undone, another power
-    /// cycle restores the previous parameters.
+    /// Crashes the nodes and restarts them with different parameters. When the fault is undone, another crash
+    /// restores the previous parameters.
     Reconfigure {
         /// The affected nodes.
         nodes: N,
@@ -201,7 +201,7 @@ pub enum Fault<N> {
         on: Option<N>,
     },
     /// Enables the failpoints whose names match a pattern, in which `*` matches any characters.
-    Buggify(String),
+    Failpoints(String),
 }
 
 /// Clocks run between half and twice as fast as true time.
@@ -249,7 +249,7 @@ impl<N> Fault<N> {
             Fault::Kill(_) => "kill",
             Fault::Terminate(_) => "terminate",
             Fault::KillProcess { .. } => "kill_process",
-            Fault::PowerCycle(_) => "power_cycle",
+            Fault::CrashRestart(_) => "crash_restart",
             Fault::Wipe(_) => "wipe",
             Fault::Pause(_) => "pause",
             Fault::Preempt(_) => "preempt",
@@ -271,7 +271,7 @@ impl<N> Fault<N> {
             Fault::Reconfigure { .. } => "reconfigure",
             Fault::RestartAs { .. } => "restart_as",
             Fault::Action { .. } => "action",
-            Fault::Buggify(_) => "buggify",
+            Fault::Failpoints(_) => "failpoints",
         }
     }
 
@@ -281,7 +281,7 @@ impl<N> Fault<N> {
         "kill",
         "terminate",
         "kill_process",
-        "power_cycle",
+        "crash_restart",
         "wipe",
         "pause",
         "preempt",
@@ -303,7 +303,7 @@ impl<N> Fault<N> {
         "reconfigure",
         "restart_as",
         "action",
-        "buggify",
+        "failpoints",
     ];
 
     /// All its node lists, in the order in which they are written.
@@ -313,7 +313,7 @@ impl<N> Fault<N> {
             Fault::Crash(nodes)
             | Fault::Kill(nodes)
             | Fault::Terminate(nodes)
-            | Fault::PowerCycle(nodes)
+            | Fault::CrashRestart(nodes)
             | Fault::Wipe(nodes)
             | Fault::Pause(nodes)
             | Fault::Preempt(nodes)
@@ -333,7 +333,7 @@ impl<N> Fault<N> {
             Fault::Partition { groups, .. } => groups.iter().collect(),
             Fault::OneWay { from, to, .. } | Fault::Clog { from, to } | Fault::Link { from, to, .. } => vec![from, to],
             Fault::Action { on, .. } => on.iter().collect(),
-            Fault::Message(_) | Fault::Buggify(_) => Vec::new(),
+            Fault::Message(_) | Fault::Failpoints(_) => Vec::new(),
         }
     }
 
@@ -345,7 +345,7 @@ impl<N> Fault<N> {
             Fault::Kill(nodes) => Fault::Kill(rename(nodes)),
             Fault::Terminate(nodes) => Fault::Terminate(rename(nodes)),
             Fault::KillProcess { nodes, matching } => Fault::KillProcess { nodes: rename(nodes), matching },
-            Fault::PowerCycle(nodes) => Fault::PowerCycle(rename(nodes)),
+            Fault::CrashRestart(nodes) => Fault::CrashRestart(rename(nodes)),
             Fault::Wipe(nodes) => Fault::Wipe(rename(nodes)),
             Fault::Pause(nodes) => Fault::Pause(rename(nodes)),
             Fault::Preempt(nodes) => Fault::Preempt(rename(nodes)),
@@ -369,7 +369,7 @@ impl<N> Fault<N> {
             Fault::RestartAs { nodes, version } => Fault::RestartAs { nodes: rename(nodes), version },
             Fault::Action { name, args, on } => Fault::Action { name, args, on: on.map(rename) },
             Fault::Message(fault) => Fault::Message(fault),
-            Fault::Buggify(points) => Fault::Buggify(points),
+            Fault::Failpoints(points) => Fault::Failpoints(points),
         }
     }
 
@@ -390,7 +390,7 @@ impl<N> Fault<N> {
     pub fn is_momentary(&self) -> bool {
         matches!(
             self,
-            Fault::PowerCycle(_)
+            Fault::CrashRestart(_)
                 | Fault::KillProcess { .. }
                 | Fault::RestartAs { .. }
                 | Fault::Message(MessageFault::Drop)
@@ -446,7 +446,7 @@ impl<N> Fault<N> {
             Fault::DiskFull { .. } => {
                 Some((|effects| effects.disk_full + effects.short_writes, "no write ran out of space"))
             }
-            Fault::Buggify(_) => Some((|effects| effects.failpoints_fired, "no such failpoint fired")),
+            Fault::Failpoints(_) => Some((|effects| effects.failpoints_fired, "no such failpoint fired")),
             _ => None,
         }
     }
@@ -483,7 +483,7 @@ impl Fault<Vec<NodeId>> {
             Fault::Crash(nodes)
             | Fault::Kill(nodes)
             | Fault::Terminate(nodes)
-            | Fault::PowerCycle(nodes)
+            | Fault::CrashRestart(nodes)
             | Fault::Wipe(nodes)
             | Fault::AbortJournal(nodes)
             | Fault::KillProcess { nodes, .. }

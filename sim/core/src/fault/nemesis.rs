@@ -26,15 +26,10 @@ pub enum Nemesis<N> {
         up: Time,
         /// How long the nodes stay down in each cycle.
         down: Time,
-    },
-    /// Power-cycles the nodes one after another.
-    RollingPowerCycle {
-        /// The affected nodes, in the order in which they are power-cycled.
-        nodes: N,
-        /// How long each node stays down.
-        down: Time,
-        /// The time from the restart of one node to the crash of the next.
-        pause: Time,
+        /// Whether the nodes crash one after another, and each only once. `up` is then the time from the restart of one
+        /// node to the crash of the next.
+        #[serde(default)]
+        rolling: bool,
     },
     /// Clogs the nodes' links one node at a time in random order, and then releases them in a different random order.
     /// FoundationDB calls this swizzle-clogging.
@@ -48,20 +43,19 @@ impl<N> Nemesis<N> {
             Nemesis::Halves(_) => "halves",
             Nemesis::Bridge(_) => "bridge",
             Nemesis::CrashLoop { .. } => "crash_loop",
-            Nemesis::RollingPowerCycle { .. } => "rolling_power_cycle",
             Nemesis::Swizzle(_) => "swizzle",
         }
     }
 
     /// The names of all nemeses.
-    pub const NAMES: [&'static str; 5] = ["halves", "bridge", "crash_loop", "rolling_power_cycle", "swizzle"];
+    pub const NAMES: [&'static str; 4] = ["halves", "bridge", "crash_loop", "swizzle"];
 
     /// The affected nodes.
     #[doc(hidden)]
     pub fn nodes(&self) -> &N {
         match self {
             Nemesis::Halves(nodes) | Nemesis::Bridge(nodes) | Nemesis::Swizzle(nodes) => nodes,
-            Nemesis::CrashLoop { nodes, .. } | Nemesis::RollingPowerCycle { nodes, .. } => nodes,
+            Nemesis::CrashLoop { nodes, .. } => nodes,
         }
     }
 
@@ -71,9 +65,8 @@ impl<N> Nemesis<N> {
         match self {
             Nemesis::Halves(nodes) => Nemesis::Halves(rename(nodes)),
             Nemesis::Bridge(nodes) => Nemesis::Bridge(rename(nodes)),
-            Nemesis::CrashLoop { nodes, up, down } => Nemesis::CrashLoop { nodes: rename(nodes), up, down },
-            Nemesis::RollingPowerCycle { nodes, down, pause } => {
-                Nemesis::RollingPowerCycle { nodes: rename(nodes), down, pause }
+            Nemesis::CrashLoop { nodes, up, down, rolling } => {
+                Nemesis::CrashLoop { nodes: rename(nodes), up, down, rolling }
             }
             Nemesis::Swizzle(nodes) => Nemesis::Swizzle(rename(nodes)),
         }
@@ -82,7 +75,7 @@ impl<N> Nemesis<N> {
     /// Whether `for` sets the duration. Otherwise the nemesis ends after its last step.
     #[doc(hidden)]
     pub fn takes_time(&self) -> bool {
-        !matches!(self, Nemesis::RollingPowerCycle { .. })
+        !matches!(self, Nemesis::CrashLoop { rolling: true, .. })
     }
 
     /// The kind of fault that the nemesis produces.
@@ -90,7 +83,7 @@ impl<N> Nemesis<N> {
     pub fn fault_name(&self) -> &'static str {
         match self {
             Nemesis::Halves(_) | Nemesis::Bridge(_) => "partition",
-            Nemesis::CrashLoop { .. } | Nemesis::RollingPowerCycle { .. } => "crash",
+            Nemesis::CrashLoop { .. } => "crash",
             Nemesis::Swizzle(_) => "clog",
         }
     }
@@ -186,15 +179,15 @@ impl NemesisRun {
                 let (a, b) = nodes[..nodes.len() - 1].split_at(nodes.len() / 2);
                 Step { fault: partition(a, b), lasts: u64::MAX, then: None }
             }
-            Nemesis::CrashLoop { nodes, up, down } => Step {
+            Nemesis::CrashLoop { nodes, up, down, rolling: false } => Step {
                 fault: Fault::Crash(nodes.clone()),
                 lasts: down.nanos(),
                 then: Some(down.nanos().saturating_add(up.nanos())),
             },
-            Nemesis::RollingPowerCycle { nodes, down, pause } => Step {
+            Nemesis::CrashLoop { nodes, up, down, rolling: true } => Step {
                 fault: Fault::Crash(vec![nodes[self.step - 1]]),
                 lasts: down.nanos(),
-                then: (self.step < nodes.len()).then(|| down.nanos().saturating_add(pause.nanos())),
+                then: (self.step < nodes.len()).then(|| down.nanos().saturating_add(up.nanos())),
             },
             Nemesis::Swizzle(_) => {
                 let (from, fault, lasts) = self.clogs.pop().expect("asked only while there is a next step");
@@ -279,13 +272,13 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_loop_goes_on_and_a_rolling_power_cycle_takes_each_once() {
+    fn a_crash_loop_goes_on_and_a_rolling_one_takes_each_once() {
         let (up, down) = (Time::from_nanos(70), Time::from_nanos(30));
-        let all = steps(course(Nemesis::CrashLoop { nodes: nodes(2), up, down }, 1).unwrap(), 4);
+        let all = steps(course(Nemesis::CrashLoop { nodes: nodes(2), up, down, rolling: false }, 1).unwrap(), 4);
         assert_eq!(all.iter().map(|step| step.0).collect::<Vec<_>>(), [0, 100, 200, 300]);
         assert!(all.iter().all(|step| step.1 == Fault::Crash(nodes(2)) && step.2 == 30));
 
-        let all = steps(course(Nemesis::RollingPowerCycle { nodes: nodes(3), down, pause: up }, 1).unwrap(), 9);
+        let all = steps(course(Nemesis::CrashLoop { nodes: nodes(3), up, down, rolling: true }, 1).unwrap(), 9);
         let expected = [0, 1, 2].map(|i| (u64::from(i) * 100, Fault::Crash(vec![NodeId::new(i)]), 30));
         assert_eq!(all, expected);
     }

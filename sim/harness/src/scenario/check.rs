@@ -329,7 +329,7 @@ impl Names<'_> {
                     self.operators(target, within);
                 }
             }
-            What::Fault(Fault::Buggify(points)) => {
+            What::Fault(Fault::Failpoints(points)) => {
                 let sites = PROBES.iter().filter(|probe| probe.kind == ProbeKind::Failpoint);
                 let known: Vec<&str> = sites.map(|probe| probe.name).collect();
                 if !known.iter().any(|name| glob_matches(points, name)) {

@@ -268,7 +268,7 @@ impl Linter<'_, '_> {
                 self.budget(fault.name(), targets, within);
                 self.client_loss(fault.name(), targets, within);
             }
-            Fault::PowerCycle(targets)
+            Fault::CrashRestart(targets)
             | Fault::KillProcess { nodes: targets, .. }
             | Fault::RestartAs { nodes: targets, .. }
             | Fault::Reconfigure { nodes: targets, .. } => {
@@ -317,12 +317,12 @@ impl Linter<'_, '_> {
         match nemesis {
             Nemesis::Halves(targets) => self.min_nodes("halves", targets, 2, within),
             Nemesis::Bridge(targets) => self.min_nodes("bridge", targets, 3, within),
-            Nemesis::CrashLoop { nodes, .. } => {
+            Nemesis::CrashLoop { nodes, rolling: false, .. } => {
                 self.budget(nemesis.name(), nodes, within);
                 self.client_loss(nemesis.name(), nodes, within);
             }
-            Nemesis::RollingPowerCycle { nodes, .. } => {
-                self.rolling_power_cycle(nodes, within);
+            Nemesis::CrashLoop { nodes, rolling: true, .. } => {
+                self.rolling_crash_loop(nodes, within);
                 self.client_loss(nemesis.name(), nodes, within);
             }
             Nemesis::Swizzle(_) => {}
@@ -345,11 +345,11 @@ impl Linter<'_, '_> {
         });
     }
 
-    /// Warns of a rolling power cycle if the budget allows none of its nodes to be down.
-    fn rolling_power_cycle(&mut self, targets: &Targets, within: &Range<usize>) {
+    /// Warns of a rolling `crash_loop` if the budget allows none of its nodes to be down.
+    fn rolling_crash_loop(&mut self, targets: &Targets, within: &Range<usize>) {
         let why = self.cluster.refusal_of_each(targets);
         self.note(within.clone(), "budget", why.is_some(), || {
-            Diagnostic::warning("the `rolling_power_cycle` never happens: the fault budget does not allow it")
+            Diagnostic::warning("the rolling `crash_loop` never happens: the fault budget does not allow it")
                 .label(why.unwrap_or_default())
                 .help("raise `max_down` in [run], or add nodes to the system")
         });

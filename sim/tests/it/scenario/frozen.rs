@@ -20,7 +20,7 @@ for = { draw = ["20ms", "300ms"] }
 do = { one_of = [
     { weight = 2, crash = "random(server)" },
     { wipe = "random(server)" },
-    { power_cycle = "random(2, server)" },
+    { crash_restart = "random(2, server)" },
     { pause = "first" },
     { partition = { groups = [["first"], ["random(server)", "client-1"], ["rest"]] } },
     { partition = { groups = [["minority(server)"], ["rest"]], in_flight = "deliver" } },
@@ -35,7 +35,7 @@ do = { one_of = [
     { crash = "random(zone)" },
     { ring = "server" },
     { action = { name = "poke", args = { round = 7 } } },
-    { buggify = "toy.*" },
+    { failpoints = "toy.*" },
     { halves = "all" },
     { bridge = "server" },
     { crash_loop = { nodes = "random(server)", up = "30ms", down = "20ms" } },
@@ -59,17 +59,17 @@ name = "inside"
 when = { event = "toy.handling", nth = 5 }
 times = 3
 for = { draw = ["0s", "200ms"] }
-do = { one_of = [{ crash = "random(server)" }, { power_cycle = "server-0" }, { isolate = "server-1" }, { disk_stall = "self" }] }
+do = { one_of = [{ crash = "random(server)" }, { crash_restart = "server-0" }, { isolate = "server-1" }, { disk_stall = "self" }] }
 [[fault]]
 name = "at-op"
 when = { op = "put", node = "client-1", nth = 9 }
 times = 2
-do = { power_cycle = "random(server)" }
+do = { crash_restart = "random(server)" }
 [[fault]]
 name = "on-crash"
 when = { event = "sim.crashed", nth = 2 }
 times = 3
-do = { one_of = [{ power_cycle = "random(server)" }, { clock = { nodes = "client-0", offset = "5ms" } }] }
+do = { one_of = [{ crash_restart = "random(server)" }, { clock = { nodes = "client-0", offset = "5ms" } }] }
 [[fault]]
 name = "on-boot"
 when = { event = "sim.booted", where = { incarnation = 2 } }
@@ -97,7 +97,7 @@ for = "30ms"
 [[fault]]
 name = "upgrade"
 at = "2s"
-do = { rolling_power_cycle = { nodes = "server", down = "20ms", pause = "10ms" } }
+do = { crash_loop = { nodes = "server", up = "10ms", down = "20ms", rolling = true } }
 [[fault]]
 name = "meanwhile"
 when = { event = "toy.handled", nth = 2 }
@@ -135,7 +135,7 @@ do = { one_of = [{ message = "duplicate" }, { crash = "self" }, { halves = "serv
 name = "at-reply"
 after = "at-delivery"
 when = { reply = "put" }
-do = { power_cycle = "random(server)" }
+do = { crash_restart = "random(server)" }
 [[fault]]
 name = "for-good"
 at = "2900ms"
@@ -338,7 +338,7 @@ for = { draw = ["0s", "30ms"] }
 do = { one_of = [
     { halves = "server" }, { bridge = "all" }, { swizzle = "all" },
     { crash_loop = { nodes = "self", up = "3ms", down = "4ms" } },
-    { action = { name = "poke", args = { round = 9 } } }, { buggify = "toy.*" },
+    { action = { name = "poke", args = { round = 9 } } }, { failpoints = "toy.*" },
     { clock = { nodes = "self", drift_ppm = -200_000 } }, { reconfigure = { nodes = "self", with = { batch = 3 } } },
     { disk_stall = "self" }, { bit_rot = { nodes = "self" } }, { bad_sectors = { nodes = "server" } },
     { disk = { nodes = "self", set = { misdirect = 0.5, sync = { constant = "3ms" } } } },
@@ -348,7 +348,7 @@ do = { one_of = [
 [[fault]]
 name = "rolling-inside"
 when = { event = "toy.handled", nth = 9 }
-do = { rolling_power_cycle = { nodes = "server", down = "5ms", pause = "0s" } }
+do = { crash_loop = { nodes = "server", up = "0s", down = "5ms", rolling = true } }
 [[fault]]
 name = "after-rolling"
 after = "rolling-inside"

@@ -75,7 +75,7 @@ fn a_crash_at_a_send_cuts_off_the_rest_of_the_poll() {
 
 #[test]
 fn a_reply_triggers_at_the_nanosecond_of_the_success() {
-    let (records, report) = with("[[fault]]\nwhen = { reply = 'put', nth = 3 }\ndo.power_cycle = 'server'");
+    let (records, report) = with("[[fault]]\nwhen = { reply = 'put', nth = 3 }\ndo.crash_restart = 'server'");
     let mut successes = records.iter().filter(|record| record.kind == Kind::Op && record.text.starts_with("ok"));
     assert_eq!(moments(&report), [successes.nth(2).unwrap().at_ns as f64 / 1e6]);
 }

@@ -16,7 +16,7 @@ fn run(first: &str, second: &str) -> Report {
 #[test]
 fn power_can_fail_between_a_kill_and_the_restart() {
     assert_eq!(run("kill", "for = '1ms'\ndo.pause = 'client'").first_loss_ns, None);
-    for second in ["for = '1ms'\ndo.crash = 'server'", "do.power_cycle = 'server'"] {
+    for second in ["for = '1ms'\ndo.crash = 'server'", "do.crash_restart = 'server'"] {
         let report = run("kill", second);
         assert_eq!((report.faults.len(), report.first_loss_ns), (2, Some(500_000_000)), "{second}");
         // The first boot of two nodes, and one more at the end of the kill.

@@ -169,14 +169,14 @@ fn when_an_operation_is_invoked() {
 #[test]
 fn after_follows_the_end_of_another_fault_or_that_it_happened() {
     let rules = "[[fault]]\nname = \"cut\"\nat = \"1s\"\nfor = \"300ms\"\ndo = { isolate = \"server-0\" }\n\
-                 [[fault]]\nname = \"then\"\nafter = \"cut\"\ndelay = \"50ms\"\ndo = { power_cycle = \"server-1\" }\n\
-                 [[fault]]\nafter = \"then\"\ndo = { power_cycle = \"server-2\" }";
+                 [[fault]]\nname = \"then\"\nafter = \"cut\"\ndelay = \"50ms\"\ndo = { crash_restart = \"server-1\" }\n\
+                 [[fault]]\nafter = \"then\"\ndo = { crash_restart = \"server-2\" }";
     assert_eq!(moments(&passed(rules, 1)), [1000.0, 1350.0, 1350.0]);
     let often = "[[fault]]\nname = \"cut\"\nevery = \"1s\"\nfor = \"300ms\"\ndo = { isolate = \"server-0\" }\n\
-                 [[fault]]\nafter = \"cut\"\ntimes = 5\ndo = { power_cycle = \"server-1\" }";
+                 [[fault]]\nafter = \"cut\"\ntimes = 5\ndo = { crash_restart = \"server-1\" }";
     let restarts: Vec<f64> = faults(&passed(often, 1))
         .into_iter()
-        .filter(|(_, what)| what.contains("power_cycle"))
+        .filter(|(_, what)| what.contains("crash_restart"))
         .map(|(at, _)| at)
         .collect();
     assert_eq!(restarts, [1300.0, 2300.0]);
@@ -262,7 +262,7 @@ fn what_is_refused_is_tried_again_and_said() {
     let rules = "[[fault]]\nname = \"first\"\nat = \"0s\"\nfor = \"1s\"\ndo = { crash = \"server-0\" }\n\
                  [[fault]]\nname = \"second\"\nwhen = { event = \"toy.beat\", node = \"server-1\" }\ntimes = 2\n\
                  for = \"10ms\"\ndo = { crash = \"server-1\" }\n\
-                 [[fault]]\nname = \"third\"\nevery = \"100ms\"\nwhile = \"first\"\ntimes = 1\ndo = { power_cycle = \"client-9*\" }";
+                 [[fault]]\nname = \"third\"\nevery = \"100ms\"\nwhile = \"first\"\ntimes = 1\ndo = { crash_restart = \"client-9*\" }";
     let report = passed(&rules.replace("client-9*", "first"), 1);
     let seconds: Vec<f64> =
         faults(&report).into_iter().filter(|(_, what)| what.contains("second")).map(|(at, _)| at).collect();
@@ -278,7 +278,7 @@ fn what_would_destroy_the_last_copy_is_refused() {
     for (holders, fault, happened) in [
         (0, "crash = \"server-0\"", 1),
         (1, "crash = \"server-0\"", 0),
-        (1, "power_cycle = \"server-0\"", 0),
+        (1, "crash_restart = \"server-0\"", 0),
         (1, "wipe = [\"server-1\", \"server-0\"]", 0),
         (1, "reconfigure = { nodes = \"server-0\", with = { batch = 2 } }", 0),
         (1, "pause = \"server-0\"", 1),
@@ -418,7 +418,7 @@ fn the_heal_restarts_every_node_and_undoes_every_fault() {
         "ring = \"all\"",
         "halves = \"all\"",
         "bridge = \"all\"",
-        "buggify = \"toy.*\"",
+        "failpoints = \"toy.*\"",
         "pause = \"server\"",
         "isolate = \"all\"",
         "partition = { groups = [[\"server\"], [\"rest\"]] }",
@@ -486,11 +486,11 @@ fn a_node_is_down_for_as_long_as_a_fault_holds_it_down() {
 #[test]
 fn while_another_fault_is_in_force_may_be_one_that_only_sometimes_is() {
     let rules = "[[fault]]\nname = \"either\"\nevery = \"200ms\"\nfor = \"100ms\"\n\
-                 do = { one_of = [{ power_cycle = \"server-0\" }, { isolate = \"server-0\" }] }\n\
+                 do = { one_of = [{ crash_restart = \"server-0\" }, { isolate = \"server-0\" }] }\n\
                  [[fault]]\nevery = \"50ms\"\nwhile = \"either\"\nfor = \"1ms\"\ndo = { pause = \"client-1\" }";
     let report = passed(rules, 1);
     assert!(
-        report.counters["isolate"] > 0 && report.counters["power_cycle"] > 0 && report.counters["pause"] > 0,
+        report.counters["isolate"] > 0 && report.counters["crash_restart"] > 0 && report.counters["pause"] > 0,
         "{:?}",
         report.counters
     );

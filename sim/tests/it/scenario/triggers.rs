@@ -380,7 +380,7 @@ const FAULTS: [Row; 42] = [
     ("crash = \"zone-1\"", silence, ["", "0>1 1>0 1>2 2>1", ""]),
     ("kill = \"gauge-0\"", boots, ["", "", "2:1:kept unsynced"]),
     ("terminate = \"gauge-0\"", boots, ["", "", "2:1:kept unsynced"]),
-    ("power_cycle = \"gauge-0\"", boots_after_loss, ["", "2:1:kept", ""]),
+    ("crash_restart = \"gauge-0\"", boots_after_loss, ["", "2:1:kept", ""]),
     ("wipe = \"gauge-0\"", boots, ["", "", "2:1:"]),
     ("pause = \"gauge-0\"", silence, ["", ALL_OF_0, ""]),
     ("partition = { groups = [[\"gauge-0\"], [\"rest\"]] }", silence, ["", ALL_OF_0, ""]),
@@ -395,7 +395,7 @@ const FAULTS: [Row; 42] = [
     ("reconfigure = { nodes = \"gauge-0\", with = { batch = 7 } }", boots_after_loss, ["", "2:7:kept", "3:1:kept"]),
     ("restart_as = { nodes = \"gauge-0\", version = \"+v2\" }", boots_after_loss, ["", "2:1:kept+v2", ""]),
     ("action = { name = \"grow\", args = { by = 2 } }", acted, ["false", "true", "false"]),
-    ("buggify = \"gauge.*\"", fired, ["false", "true", "false"]),
+    ("failpoints = \"gauge.*\"", fired, ["false", "true", "false"]),
     ("link = { from = \"gauge-0\", to = \"gauge-1\", set = { loss = 1.0 } }", silence, ["", "0>1", ""]),
     ("link = { from = \"gauge-0\", to = \"gauge-1\", set = { corrupt = 1.0 } }", silence, ["", "0>1", ""]),
     ("link = { from = \"gauge-0\", to = \"gauge-1\", set = { duplicate = 0.5 } }", copies, ["none", "copies", "none"]),
@@ -431,7 +431,7 @@ const FAULTS: [Row; 42] = [
     ("bridge = \"gauge\"", silent, ["0", "2", "0"]),
     ("crash_loop = { nodes = \"gauge-0\", up = \"20ms\", down = \"40ms\" }", how_many_boots, ["0", "10", "0"]),
     (
-        "rolling_power_cycle = { nodes = \"gauge\", down = \"100ms\", pause = \"50ms\" }",
+        "crash_loop = { nodes = \"gauge\", up = \"50ms\", down = \"100ms\", rolling = true }",
         how_many_boots,
         ["0", "3", "0"],
     ),
@@ -462,8 +462,10 @@ fn look(seen: &[(u64, Seen)], at: u64, what: &str, look: Look) -> [String; 3] {
     // What does several things shows as a whole.
     let (from, to) = match what.split(' ').next().unwrap_or_default() {
         "swizzle" => (at - ms(50), at + ms(LASTS + 50)),
-        "crash_loop" | "rolling_power_cycle" => (at, at + ms(LASTS) - 1),
-        "power_cycle" | "restart_as" | "reconfigure" | "action" | "bit_rot" | "bad_sectors" => (at, at + ms(LASTS) - 1),
+        "crash_loop" => (at, at + ms(LASTS) - 1),
+        "crash_restart" | "restart_as" | "reconfigure" | "action" | "bit_rot" | "bad_sectors" => {
+            (at, at + ms(LASTS) - 1)
+        }
         _ => (at + ms(100), at + ms(LASTS - 10)),
     };
     // What is left of it is over: released, caught up, booted. Boots show at once.
@@ -485,9 +487,8 @@ fn every_fault_has_its_effect_with_every_trigger_and_none_before_and_after() {
         let triggers = TRIGGERS.into_iter().filter(|(.., trigger)| !what.contains("self") || trigger.contains("node"));
         for (kind, first, trigger) in triggers.skip(nth % stride).step_by(stride) {
             let lasts = match name {
-                "power_cycle" | "restart_as" | "action" | "rolling_power_cycle" | "bit_rot" | "bad_sectors" => {
-                    String::new()
-                }
+                "crash_restart" | "restart_as" | "action" | "bit_rot" | "bad_sectors" => String::new(),
+                "crash_loop" if what.contains("rolling") => String::new(),
                 _ => format!("for = \"{LASTS}ms\"\n"),
             };
             let (report, seen) =

@@ -229,9 +229,9 @@ const MAIN: &str = "[[workload]]\nname = \"ask\"\n";
 const NO_MAIN: &str = "[[workload]]\nname = \"ask\"\nenabled = false\n";
 const SETUP: &str = "[[workload]]\nname = \"ask\"\nphase = \"setup\"\nargs = { most = 9 }\n";
 const FINAL: &str = "[[workload]]\nname = \"ask\"\nphase = \"final\"\nargs = { most = 9 }\n";
-const CRASH: &str = "[[fault]]\nwhen = { event = \"fragile.served\", nth = 20 }\ndo = { power_cycle = \"pick\" }\n\
-                     [expect.run]\npower_cycle = 1\n";
-const AT: &str = "[[fault]]\nat = \"500ms\"\ndo = { power_cycle = \"pick\" }\n";
+const CRASH: &str = "[[fault]]\nwhen = { event = \"fragile.served\", nth = 20 }\ndo = { crash_restart = \"pick\" }\n\
+                     [expect.run]\ncrash_restart = 1\n";
+const AT: &str = "[[fault]]\nat = \"500ms\"\ndo = { crash_restart = \"pick\" }\n";
 const PAUSE: &str = "[[fault]]\nat = \"500ms\"\ndo = { pause = \"server-2\" }\n";
 
 #[test]
@@ -252,7 +252,7 @@ fn every_defect_is_a_failure_with_its_own_signature_and_without_it_the_run_passe
         ("invariant panics", MAIN.to_owned(), panic("an invariant that cannot")),
         ("selector panics", MAIN.to_owned() + CRASH, panic("no idea whom")),
         ("selector panics", MAIN.to_owned() + AT, panic("no idea whom")),
-        ("selector finds nobody", MAIN.to_owned() + CRASH, "expect:power_cycle".to_owned()),
+        ("selector finds nobody", MAIN.to_owned() + CRASH, "expect:crash_restart".to_owned()),
         ("livelock", MAIN.to_owned(), "livelock:server".to_owned()),
         ("client hangs", MAIN.to_owned(), "deadlock".to_owned()),
         ("client hangs", SETUP.to_owned() + MAIN, "deadlock".to_owned()),
@@ -442,7 +442,7 @@ fn a_fault_that_never_fired_fails_an_expectation_and_the_failure_says_why() {
 #[test]
 fn an_oracle_that_objects_to_what_the_simulator_did_is_heard() {
     let restarts = |node: &str, times: u32| {
-        let rule = format!("[[fault]]\nevery = \"100ms\"\ntimes = {times}\ndo = {{ power_cycle = \"{node}\" }}\n");
+        let rule = format!("[[fault]]\nevery = \"100ms\"\ntimes = {times}\ndo = {{ crash_restart = \"{node}\" }}\n");
         run("none", &format!("{MAIN}{rule}{FINAL}")).failure
     };
     assert_eq!(restarts("server-1", 1), None);

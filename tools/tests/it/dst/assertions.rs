@@ -58,7 +58,7 @@ fn a_first_pass_triggers_a_fault_before_the_next_line_and_comes_again_after_a_re
 elected = { line = '"elected".*"term": ?2' }
 [[fault]]
 at = "10ms"
-do = { power_cycle = "server" }
+do = { crash_restart = "server" }
 [[fault]]
 when = { event = "antithesis.passed", where = { message = "is lucky" } }
 for = "10ms"

@@ -164,9 +164,9 @@ fn every_fault_is_told_with_readable_arguments() {
     let story = story(
         "{ at = '1ms', do.clock = { nodes = 'bystander-1', offset = '-2177682923ns' } },
          { at = '2ms', for = '1234567ns', do.isolate = 'bystander-0' },
-         { at = '3ms', do.power_cycle = 'bystander-1' }",
+         { at = '3ms', do.crash_restart = 'bystander-1' }",
     );
-    let faults = ["clock bystander-1 -2.18s\n", "isolate bystander-0 for 1.23ms\n", "power_cycle bystander-1\n"];
+    let faults = ["clock bystander-1 -2.18s\n", "isolate bystander-0 for 1.23ms\n", "crash_restart bystander-1\n"];
     assert_in_order(&story, &faults);
 }
 
@@ -178,7 +178,7 @@ fn an_action_is_told_with_the_request_that_has_its_arguments() {
 
 #[test]
 fn a_late_message_is_told_with_what_happened_on_its_way() {
-    let story = story(&format!("{DELAY}, {{ at = '200ms', do.power_cycle = 'server' }}"));
+    let story = story(&format!("{DELAY}, {{ at = '200ms', do.crash_restart = 'server' }}"));
     let late =
         r#"server-0 receives Store { key: "a" } from client-0, 500ms after it was sent, behind 24 later messages"#;
     assert_in_order(&story, &[late, "; in between, server-0 went down\n"]);
@@ -213,8 +213,8 @@ fn a_message_that_a_fault_on_its_link_has_hit_is_told_although_it_is_no_cause() 
 
 #[test]
 fn a_rare_event_after_a_fault_is_told_wherever_it_happens() {
-    let story = story("{ at = '30ms', do.power_cycle = 'bystander-1' }");
-    assert_in_order(&story, &["fault: power_cycle", "bystander-1 reports shelf.started\n"]);
+    let story = story("{ at = '30ms', do.crash_restart = 'bystander-1' }");
+    assert_in_order(&story, &["fault: crash_restart", "bystander-1 reports shelf.started\n"]);
 }
 
 #[test]

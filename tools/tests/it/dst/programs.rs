@@ -82,7 +82,7 @@ hello = { line = '"says": "hello", "to": "(?<whom>[^"]+)' }
 bye = { line = '"says": "bye"', optional = true }
 [[fault]]
 at = "10ms"
-do = { power_cycle = "server-2" }
+do = { crash_restart = "server-2" }
 [[fault]]
 when = { event = "program.term", where = { term = 2 } }
 for = "1s"
@@ -143,7 +143,7 @@ fn a_selector_follows_events_and_crashes() {
 
 #[test]
 fn each_rule_of_an_invariant_rejects_and_accepts() {
-    let restart = "[[fault]]\nat = '100ms'\ndo.power_cycle = 'server-1'";
+    let restart = "[[fault]]\nat = '100ms'\ndo.crash_restart = 'server-1'";
     let with = |text: &str, rule: &str| {
         let invariant = format!("[system.invariants]\nit = {{ event = 'at', {rule} }}");
         printing_servers(text, &format!("at.line = 'at (?<n>[^ ]+)( of (?<key>.))?'\n{invariant}\n{restart}"))
@@ -173,7 +173,7 @@ fn each_rule_of_an_invariant_rejects_and_accepts() {
         assert_has(&failure(&with(text, rule)), &["invariant:it", expected]);
     }
     let volatile = with("at 1\\nat 2", "never_decreases = 'n', volatile = true");
-    on(&volatile.replace("do.power_cycle", "do.kill_process.nodes"), "replay FILE 1").expect(Exit::Passed);
+    on(&volatile.replace("do.crash_restart", "do.kill_process.nodes"), "replay FILE 1").expect(Exit::Passed);
     let story = on(&with("at 7", "one_node_per = 'n'"), "explain FILE 1 --text").out;
     assert_has(&story, &["reports program.at { n: 7 }"]);
 }

@@ -163,7 +163,7 @@ pub(super) fn hits(fault: Fault<Vec<NodeId>>) -> Result<Fault<Vec<NodeId>>, Stri
             Fault::KillProcess { nodes, matching }
         }
         Fault::AbortJournal(nodes) => Fault::AbortJournal(up(nodes)),
-        Fault::PowerCycle(nodes) => Fault::PowerCycle(powered(nodes)),
+        Fault::CrashRestart(nodes) => Fault::CrashRestart(powered(nodes)),
         Fault::Pause(nodes) => Fault::Pause(up(nodes)),
         Fault::Preempt(nodes) => Fault::Preempt(up(nodes)),
         other => other,

@@ -65,11 +65,11 @@ impl Rules<'_> {
             let help = "only a single fault can last forever, such as `crash`, `isolate` or `partition`";
             self.report(format!("`{}` forever", nemesis.name()), key(nemesis.name()), "expected a single fault", help);
         } else if rule.lasts.is_some() && !nemesis.takes_time() {
-            let title = format!("`for` with `{}`", nemesis.name());
+            let title = format!("`for` with a rolling `{}`", nemesis.name());
             self.report(title, key(nemesis.name()), "it ends after its last node", "remove `for`");
         }
         match nemesis {
-            Nemesis::CrashLoop { up, down, .. } => {
+            Nemesis::CrashLoop { up, down, rolling: false, .. } => {
                 for (name, time) in [("up", *up), ("down", *down)] {
                     if time.nanos() == 0 {
                         self.report(format!("`{name}` is zero"), key(name), "expected a duration above zero", "");
@@ -83,9 +83,9 @@ impl Rules<'_> {
                     self.check_frequency(Time::from_nanos(both), lasts, key("up"), help);
                 }
             }
-            Nemesis::RollingPowerCycle { down, pause, .. } => {
+            Nemesis::CrashLoop { up, down, rolling: true, .. } => {
                 self.within_a_year("down", *down, key("down"));
-                self.within_a_year("pause", *pause, key("pause"));
+                self.within_a_year("up", *up, key("up"));
             }
             Nemesis::Swizzle(_) if rule.lasts.is_none() => {
                 let help = "specify the time from the first clog to the last release, for example: for = \"4s\"";
@@ -141,9 +141,9 @@ impl Rules<'_> {
             Fault::Action { name, .. } if name.is_empty() => {
                 self.report("the action has no name", key("name"), "expected one of the system's actions", "");
             }
-            Fault::Buggify(points) if points.is_empty() => {
+            Fault::Failpoints(points) if points.is_empty() => {
                 let help = "name a failpoint, or use * to match any characters: \"kv.*\"";
-                self.report("no failpoint is specified", key("buggify"), "expected a name", help);
+                self.report("no failpoint is specified", key("failpoints"), "expected a name", help);
             }
             Fault::SlowCpu { poll, .. } => self.within_a_year("poll", *poll, key("poll")),
             _ => {}

@@ -172,7 +172,7 @@ fn triggers() {
         ("while itself", "name = \"a\"\nat = \"1s\"\nwhile = \"a\"\ndo = { crash = \"primary\" }"),
         (
             "while what does not last",
-            "at = \"1s\"\nwhile = \"a\"\ndo = { crash = \"primary\" }\n[[fault]]\nname = \"a\"\nat = \"1s\"\ndo = { power_cycle = \"primary\" }",
+            "at = \"1s\"\nwhile = \"a\"\ndo = { crash = \"primary\" }\n[[fault]]\nname = \"a\"\nat = \"1s\"\ndo = { crash_restart = \"primary\" }",
         ),
         (
             "each while the other",

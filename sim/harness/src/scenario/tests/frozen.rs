@@ -28,7 +28,7 @@ fn faults() -> Vec<FrozenFault> {
     let all = vec![
         Fault::Crash(one()),
         Fault::Kill(one()),
-        Fault::PowerCycle(two()),
+        Fault::CrashRestart(two()),
         Fault::Wipe(one()),
         Fault::Pause(one()),
         Fault::Partition { groups: vec![one(), two(), Vec::new()], in_flight: InFlight::Deliver },

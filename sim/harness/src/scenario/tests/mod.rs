@@ -61,7 +61,7 @@ name = "kill"
 every = { draw = ["2s", "6s"] }
 for = { draw = ["1s", "3s"] }
 times = 4
-do = { one_of = [{ weight = 3, crash = "random(server)" }, { pause = "primary" }, { power_cycle = ["server-0", "view"] }] }
+do = { one_of = [{ weight = 3, crash = "random(server)" }, { pause = "primary" }, { crash_restart = ["server-0", "view"] }] }
 
 [[fault]]
 name = "cut"

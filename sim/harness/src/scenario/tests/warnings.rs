@@ -137,7 +137,7 @@ fn settings_without_effect() {
         ("all of them", fault("at = \"1s\"\ndo = { crash = [\"server-0\", \"server-1\"] }")),
         (
             "a view that may not restart",
-            at("{ rolling_power_cycle = { nodes = \"view\", down = \"1s\", pause = \"1s\" } }"),
+            at("{ crash_loop = { nodes = \"view\", up = \"1s\", down = \"1s\", rolling = true } }"),
         ),
         ("a ring of two", at("{ ring = \"random(2, server)\" }")),
         ("a link as it was", at("{ link = { from = \"server\", to = \"view\", set = {} } }")),
@@ -148,7 +148,7 @@ fn settings_without_effect() {
         ),
         ("rot that lasts", fault("at = \"1s\"\nfor = \"1s\"\ndo = { bit_rot = { nodes = \"server\" } }")),
         ("a rule without a name", format!("{}[expect.run]\n\"rule.fault-1\" = 1\n", at("{ pause = \"view\" }"))),
-        ("no failpoints in the code", format!("{}[run]\nbuggify = true\n", at("{ pause = \"view\" }"))),
+        ("no failpoints in the code", format!("{}[run]\nfailpoints = true\n", at("{ pause = \"view\" }"))),
         ("nobody at all", format!("{}[run]\nmax_down = 0\n", at("{ crash = \"primary\" }"))),
         ("more than there are", at("{ pause = \"random(5, server)\" }")),
         ("a minority of one", at("{ pause = \"minority(view)\" }")),
@@ -156,12 +156,12 @@ fn settings_without_effect() {
         ("no weight", at("{ one_of = [{ weight = 0, pause = \"view\" }, { pause = \"server\" }] }")),
         ("never enabled", fault("enabled = false\nat = \"1s\"\ndo = { pause = \"view\" }")),
         ("without a chance", fault("enabled = { chance = 0.0 }\nat = \"1s\"\ndo = { pause = \"view\" }")),
-        ("a power cycle that lasts", fault("at = \"1s\"\nfor = \"1s\"\ndo = { power_cycle = \"view\" }")),
+        ("a crash_restart that lasts", fault("at = \"1s\"\nfor = \"1s\"\ndo = { crash_restart = \"view\" }")),
         ("from a node to itself", at("{ one_way = { from = \"view\", to = \"view-0\" } }")),
         ("clients of a zone", format!("{}[run]\nzones = 2\nmax_down = \"all\"\n", at("{ crash = \"random(zone)\" }"))),
         ("clients by number", format!("{}[run]\nmax_down = \"all\"\n", at("{ crash = \"*-1\" }"))),
         ("clients by chance", format!("{}[run]\nmax_down = \"all\"\n", at("{ kill = \"random(all)\" }"))),
-        ("all but one", format!("{}[run]\nmax_down = \"all\"\n", at("{ power_cycle = \"!server-0\" }"))),
+        ("all but one", format!("{}[run]\nmax_down = \"all\"\n", at("{ crash_restart = \"!server-0\" }"))),
         ("an empty side", at("{ partition = { groups = [\"server\", [\"server-0\", \"server-1\"], \"rest\"] } }")),
         ("an empty rest", at("{ partition = { groups = [[\"server\", \"view\"], \"client\", \"rest\"] } }")),
         ("one selector twice", at("{ partition = { groups = [\"primary\", \"primary\"] } }")),
@@ -199,7 +199,7 @@ fn a_setting_that_affects_some_seed_has_no_warning() {
         at("{ ring = [\"primary\", \"server-0\"] }"),
         at("{ disk = { nodes = \"server\", set = { read_error = { draw = [0.0, 0.5] } } } }"),
         at("{ disk_full = { nodes = \"server\", free = \"1GiB\" } }"),
-        at("{ rolling_power_cycle = { nodes = [\"view\", \"server\"], down = \"1s\", pause = \"1s\" } }"),
+        at("{ crash_loop = { nodes = [\"view\", \"server\"], up = \"1s\", down = \"1s\", rolling = true } }"),
         format!(
             "{}[expect.run]\n\"rule.fault-x\" = 1\n",
             fault("name = \"fault-x\"\nat = \"1s\"\ndo = { pause = \"view\" }")
@@ -220,7 +220,7 @@ fn a_setting_that_affects_some_seed_has_no_warning() {
         at("{ partition = { groups = [\"primary\", [\"view\", \"backup\"]] } }"),
         at("{ partition = { groups = [[\"primary\"], [\"server\"], [\"rest\"]] } }"),
         at("{ one_of = [{ weight = { draw = [0, 3] }, pause = \"view\" }, { pause = \"server\" }] }"),
-        fault("at = \"1s\"\nfor = \"1s\"\ndo = { one_of = [{ power_cycle = \"view\" }, { pause = \"view\" }] }"),
+        fault("at = \"1s\"\nfor = \"1s\"\ndo = { one_of = [{ crash_restart = \"view\" }, { pause = \"view\" }] }"),
         fault("enabled = { chance = 0.1 }\nat = \"1s\"\ndo = { crash = \"server-0\" }\n[expect.sweep]\ncrash = 1"),
         fault(
             "when = { event = \"pb.became_primary\", where = { view = 2, first = true, who = \"server-1\", why = \"x\" } }\n\
