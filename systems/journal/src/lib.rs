@@ -15,7 +15,7 @@
 //! | Reads, snapshots and recoveries have the appended records, and only durable ones; a truncated record never comes back | [`Model`](testing::checks::Model), [`Durable`](testing::checks::Durable) | `recovery-swarm`, `long-records` |
 //! | A record is called torn, corrupt or ambiguous only if it is | [`DamageClassified`](testing::checks::DamageClassified), [`MarksDurable`](testing::checks::MarksDurable) | `recovery-swarm` |
 //! | An ambiguous record stays lost when its sector becomes readable again | [`Model`](testing::checks::Model) | `blackout` |
-//! | A power loss at any moment, also of a recovery, corrupts nothing | [`Reopens`](testing::checks::Reopens) | `images` |
+//! | A power loss at any moment, also of a recovery, corrupts nothing | [`Reopens`](testing::checks::Reopens) | `crash-states` |
 //! | The disk holds two snapshots and the log behind the older one; a failure leaks no file | [`Compaction`](testing::checks::Compaction) | `full-disk`, `snapshot-crash` |
 //! | Only an error of the disk closes the journal, and it reopens with a backoff of 5 to 320 ms | [`Availability`](testing::checks::Availability), `unavailable` | `outage` |
 //! | An open journal rejects exactly the records above `max_record` | [`Availability`](testing::checks::Availability) | `swarm` |
