@@ -64,7 +64,7 @@ impl ScenarioFile {
             Part::Description if self.description.is_empty() => {}
             Part::Description => blocks.push(line("description", &self.description)),
             Part::Replay => blocks.extend(self.replay.as_ref().map(Replay::to_string)),
-            Part::System => add_system_table(&mut blocks, "[system]", "system", &self.system),
+            Part::System => add_system_table(&mut blocks, "[system]", &["system"], &self.system),
             Part::Swarm => blocks.extend(self.swarm.as_ref().map(|swarm| format!("[swarm]\n{}", lines(swarm)))),
             Part::Run => {
                 let preemptions = self.preemptions.as_ref().map(|listed| one_per_line("preemptions", listed));
@@ -181,35 +181,59 @@ fn add_expectations(blocks: &mut Vec<String>, expect: &Expect) {
     add_block(blocks, "[expect.sweep]", of_sweeps);
 }
 
-/// Adds `[system]`, or the table at a `path` below it. The tables directly in `[system]` get headers of their own, and
-/// so do the deeper ones that would not fit on a line, such as the roles of programs and their requests.
-fn add_system_table(blocks: &mut Vec<String>, header: &str, path: &str, table: &Table) {
-    let is_long = |value: &Value| {
-        let text = inline(value);
-        text.len() > MAX_INLINE || text.contains('\n')
-    };
+/// Adds `[system]`, or the table below it at `path`. The tables directly in `[system]` get headers of their own, and so
+/// do the tables in these that would not fit on a line, such as the roles of programs. Deeper ones get dotted keys.
+fn add_system_table(blocks: &mut Vec<String>, header: &str, path: &[&str], table: &Table) {
+    let mut entries = Vec::new();
+    add_entries(&mut entries, "", table, path.len() > 2);
+    entries.sort_by_key(|(key, _)| key != "name");
     let has_header = |value: &Value| match value {
-        Value::Table(inner) => !inner.is_empty() && !is_draw(inner) && (path == "system" || is_long(value)),
+        Value::Table(inner) => !inner.is_empty() && !is_draw(inner) && (path.len() == 1 || is_long(value)),
         Value::Array(elements) => elements.iter().all(Value::is_table) && is_long(value),
         _ => false,
     };
-    let mut entries: Vec<_> = table.iter().collect();
-    entries.sort_by_key(|(key, _)| *key != "name");
     let (nested, plain): (Vec<_>, Vec<_>) = entries.into_iter().partition(|(_, value)| has_header(value));
 
     // The headers of its nested tables imply a table, but they do not begin a new element of an array.
-    let body: String = plain.into_iter().map(|(key, value)| line(key, value)).collect();
+    let body: String = plain.into_iter().map(|(key, value)| format!("{key} = {}\n", parameter(value))).collect();
     if !body.is_empty() || header.starts_with("[[") {
         blocks.push(format!("{header}\n{body}"));
     }
     for (key, value) in nested {
-        let path = format!("{path}.{}", quoted_key(key));
+        let path = [path, &[&key]].concat();
         if let Value::Table(inner) = value {
-            add_system_table(blocks, &format!("[{path}]"), &path, inner);
+            add_system_table(blocks, &format!("[{}]", path.join(".")), &path, inner);
         }
         for element in value.as_array().into_iter().flatten().filter_map(Value::as_table) {
-            add_system_table(blocks, &format!("[[{path}]]"), &path, element);
+            add_system_table(blocks, &format!("[[{}]]", path.join(".")), &path, element);
         }
+    }
+}
+
+/// Lists the values of a table with their quoted keys. If `is_dotted`, a long table is listed as its own values.
+fn add_entries<'a>(entries: &mut Vec<(String, &'a Value)>, prefix: &str, table: &'a Table, is_dotted: bool) {
+    for (key, value) in table {
+        let key = format!("{prefix}{}", quoted_key(key));
+        match value {
+            Value::Table(inner) if is_dotted && is_long(value) && !is_draw(inner) => {
+                add_entries(entries, &format!("{key}."), inner, is_dotted);
+            }
+            _ => entries.push((key, value)),
+        }
+    }
+}
+
+fn is_long(value: &Value) -> bool {
+    let text = inline(value);
+    text.len() > MAX_INLINE || text.contains('\n')
+}
+
+/// Formats a parameter of the system. A text with carriage returns is a request, and stays on one line.
+fn parameter(value: &Value) -> String {
+    match value {
+        // A string of JSON is one of TOML too, unless it contains DEL.
+        Value::String(text) if text.contains('\r') && !text.contains('\x7f') => serde_json::json!(text).to_string(),
+        _ => inline(value),
     }
 }
 
@@ -294,9 +318,11 @@ mod tests {
             setup = [{ send = "a\r\n" }, { on = "server", run = "sync" }]
             roles.server = { command = "server", ready = { port = 80 } }
             roles.client.operations.get = [{ send = "b\r\n" }, { nested = { send = "c\r\n" } }]
+            roles.client.operations.put = { send = "d\r\n", body = "\u007f\r\n" }
             "#,
         );
         assert!(text.contains("\n[[system.roles.client.operations.get]]\nsend = "), "{text}");
+        assert!(text.contains("\noperations.put.send = \"d\\r\\n\"\n"), "{text}");
         assert!(text.contains("\nserver = { command = \"server\", ready = { port = 80 } }\n"), "{text}");
     }
 
