@@ -72,9 +72,9 @@ macro_rules! reachable {
 /// Declares a failpoint, as in `buggify!("name")`, and returns true when the failpoint fires.
 ///
 /// Use failpoints for legal but unusual behaviour, such as a short batch or a needless delay. If the scenario sets
-/// `failpoints`, each failpoint is enabled in a quarter of the runs, and an enabled failpoint fires a quarter of the time.
-/// Like all faults, failpoints are disabled when the run heals, so they may prevent progress until then. They must
-/// never violate safety.
+/// `failpoints`, each failpoint is enabled in a quarter of the runs, and an enabled failpoint fires a quarter of the
+/// time. Like all faults, failpoints are disabled when the run heals, so they may prevent progress until then. They
+/// must never violate safety.
 ///
 /// A failpoint must preserve all guarantees of its module, however often it fires. It must not change replicated state,
 /// because it fires independently on each replica. The idea comes from FoundationDB's `BUGGIFY` (Zhou et al.,

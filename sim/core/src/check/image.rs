@@ -16,8 +16,8 @@ use crate::base::Violation;
 /// and runs [`open`](ImageCheck::open) instead of its normal code. All other nodes are down, and invariants do not
 /// receive the node's events.
 ///
-/// If `[crash_states]` sets `enumerate`, images are also taken after each event that the fold subscribes to. The fold must then
-/// be accurate after every event, and not only by the time of the next disk operation.
+/// If `[crash_states]` sets `enumerate`, states are also taken after each event that the fold subscribes to. The fold
+/// must then be accurate after every event, and not only by the time of the next disk operation.
 ///
 /// ```
 /// use std::rc::Rc;

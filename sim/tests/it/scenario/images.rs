@@ -276,3 +276,9 @@ fn contradictions_are_errors() {
         assert!(found.to_string().contains(error), "{found}");
     }
 }
+
+#[test]
+fn only_programs_can_handle_their_own_panics() {
+    let found = seedbed::validate(&Log, &scenario("panics = 'allow'")).unwrap_err().to_string();
+    assert!(found.contains("`log` runs no programs"), "{found}");
+}

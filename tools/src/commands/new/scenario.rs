@@ -1,4 +1,5 @@
-//! The scenario that `dst new scenario` writes for a native system. It runs as it is, and comments suggest more settings.
+//! The scenario that `dst new scenario` writes for a native system. It runs as it is, and comments suggest more
+//! settings.
 
 use anyhow::Result;
 use seedbed::Time;

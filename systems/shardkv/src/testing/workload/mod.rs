@@ -58,7 +58,8 @@ kit::args! {
         /// Whether the first key is the empty string.
         #[schemars(extend("chance" = 0.3))]
         empty_key: bool = false,
-        /// Whether each operation must return by its deadline. For runs without `failpoints`, in which no client pauses.
+        /// Whether each operation must return by its deadline. For runs without `failpoints`, in which no client
+        /// pauses.
         punctual: bool = false,
     } paced { think: (Time::from_millis(5), Time::from_millis(100)), deadline: Time::from_secs(4) }
 }

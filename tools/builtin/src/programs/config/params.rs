@@ -192,8 +192,8 @@ impl Params {
         !is_skipped
     }
 
-    /// Gives a program the root directory, variables and read-only files of a node's role. Without a root directory, the
-    /// software of all roles is installed on each node.
+    /// Gives a program the root directory, variables and read-only files of a node's role. Without a root directory,
+    /// the software of all roles is installed on each node.
     pub(crate) fn equip(&self, mut program: Program, node: &Node) -> Program {
         let role = &self.roles[&node.role];
         let values = Values::new();

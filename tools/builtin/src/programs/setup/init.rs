@@ -25,7 +25,8 @@ pub(super) fn is_prepared(node: NodeId) -> bool {
     PREPARED.with_borrow(|prepared| prepared.contains(&node))
 }
 
-/// Writes the writable `files` of the running server and runs its `init`, unless that has been done. The result is durable.
+/// Writes the writable `files` of the running server and runs its `init`, unless that has been done. The result is
+/// durable.
 ///
 /// A failure at the first boot is an error in the scenario. After a fault, the node begins again on an empty disk until
 /// it succeeds.
