@@ -212,7 +212,7 @@ fn an_error_in_the_setup_is_found_without_a_run() {
         ("packages = ['tools']\nsetup.run = ['no-such-tool']", "", "install the packages of the scenario: tools"),
         ("", "init = ['true', { run = 'true', cached = true }]", "follows one that is not cached"),
         ("", "init.send = 'hello'", "a step of `init` must use `run`"),
-        ("", "disk.data = {}", "expected an absolute path"),
+        ("", "files.data = {}", "expected an absolute path"),
         ("", "files.'/x'.base64 = '!'", "expected Base64"),
         ("", "files.'/x'.hst = '/etc'", "expected a string, `{}` for a directory"),
         ("", "files.'/x' = { host = '/no/such/directory', writable = true }", "/no/such/directory"),

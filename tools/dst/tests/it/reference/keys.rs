@@ -72,9 +72,8 @@ pub(super) fn generate() -> String {
 
     let (_, programs) = cases(&SCHEMA, "/properties/system").find(|(name, _)| *name == "programs").unwrap();
     // The top level already lists `system.name`.
-    let mut parameters = programs["system"].clone();
-    parameters["properties"].as_object_mut().unwrap().remove("name");
-    page += &keys_section("`[system]` for programs", "[Programs](scenarios/programs.md)", &parameters);
+    let parameters = rows("", &programs["system"]).into_iter().filter(|[key, ..]| key != "`name`").collect();
+    page += &rows_section("`[system]` for programs", "[Programs](scenarios/programs.md)", parameters);
     page.extend(PROGRAM_SECTIONS.iter().map(own_section));
     for (name, workload) in cases(&programs["workload"]["items"], "") {
         if !keys(&workload["args"]).is_empty() {
@@ -101,7 +100,11 @@ fn type_row((definition, name): (&str, &str)) -> [String; 2] {
 }
 
 fn keys_section(heading: &str, page: &str, schema: &Value) -> String {
-    format!("## {heading}\n\nSee {page}.\n\n{}", table(["Key", "Type", "Default", "Description"], rows("", schema)))
+    rows_section(heading, page, rows("", schema))
+}
+
+fn rows_section(heading: &str, page: &str, rows: Vec<[String; 4]>) -> String {
+    format!("## {heading}\n\nSee {page}.\n\n{}", table(["Key", "Type", "Default", "Description"], rows))
 }
 
 /// The rows of the keys in a table, each followed by the rows of its own keys.
