@@ -179,7 +179,7 @@ impl Names<'_> {
 
     fn panics(&mut self, panics: Panics) {
         if panics == Panics::Allow && self.description.executables.is_empty() {
-            let place = self.places.find(&(0..usize::MAX), |item| item == Item::Key("panics")).unwrap_or(0..0);
+            let place = self.anywhere(Item::Key("panics"));
             let problem = Diagnostic::error("`panics = \"allow\"` has no effect").at(place);
             let label = format!("`{}` runs no programs", self.description.name);
             self.report(problem.label(label).help("use \"restart\" to let a run continue after a native node panics"));

@@ -350,7 +350,7 @@ fn errors_are_reported_once_at_their_keys() {
     let findings = |swarm: &str| examine(&Draft::new(Source::new("idle.toml", &text("", swarm))), Some(&Idle)).findings;
     assert_eq!(findings("").diagnostics(), [], "generated rules get no warnings");
     let invalid = [
-        "power_loss = true",
+        "crash = true",
         "kills = 1",
         "wipes = 'random(server)'",
         "wipes = 'sevrer'",
