@@ -236,7 +236,7 @@ fn so_has_one_with_planted_bugs_and_failpoints() {
     let scenario = with_all_rules("failpoints = true\nmax_down = \"all\"");
     let planted = |seed| replayed(&scenario, &["toy.wrong-echo"], seed);
     let is_broken = |report: &Report| report.failure.as_ref().is_some_and(|failure| failure.signature == "echo");
-    seeds::find("buggify fires", 60, |seed| planted(seed).counters.contains_key("failpoints.fired").then_some(()));
+    seeds::find("a failpoint fires", 60, |seed| planted(seed).counters.contains_key("failpoints.fired").then_some(()));
     seeds::find("the bug is found", 60, |seed| is_broken(&planted(seed)).then_some(()));
     let reports = Vec::from_iter(seeds::sample(2, 300).map(planted));
     assert!(reports.iter().all(|report| report.counters.contains_key("planted")));

@@ -348,7 +348,7 @@ fn each_invalid_input_is_one_error() {
     let cat = |keys: &str| server(&format!("command = \"cat\"\n{keys}"));
     for (scenario, line, text) in [
         (server("command = \"no-such-command\""), 7, "`no-such-command` is not in PATH"),
-        (cat("mounts = [\"/usr\", \"no-such-directory:/app\"]"), 8, "cannot mount `no-such-directory`"),
+        (cat("files.'/app'.host = 'no-such-directory'"), 8, "cannot mount `no-such-directory`"),
         (server("comand = \"cat\""), 7, "did you mean `command`?"),
         (server("command = { one_of = [\"cat\", \"date\"] }"), 6, "`roles.server` is not the same in every run"),
         (cat("bin = \"cat\""), 8, "`bin` has no effect"),
