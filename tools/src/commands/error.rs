@@ -1,23 +1,9 @@
 //! Prints the error that ended a command, and derives the exit code.
 
-use std::fmt;
-
 use owo_colors::OwoColorize;
 
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::commands::console::Console;
-
-/// An invalid command line.
-#[derive(Debug)]
-pub(crate) struct Usage(pub clap::Error);
-
-impl fmt::Display for Usage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl std::error::Error for Usage {}
 
 /// Prints an error to stderr and returns its exit code.
 pub(crate) fn print(error: &anyhow::Error, console: &Console) -> Exit {
@@ -28,7 +14,7 @@ pub(crate) fn print(error: &anyhow::Error, console: &Console) -> Exit {
 
 /// The text of an error, with colours, and its exit code.
 pub(crate) fn describe(error: &anyhow::Error, columns: Option<usize>) -> (String, Exit) {
-    if let Some(Usage(usage)) = error.downcast_ref() {
+    if let Some(usage) = error.downcast_ref::<clap::Error>() {
         (usage.render().ansi().to_string(), Exit::BadInput)
     } else if let Some(BadScenarios(errors)) = error.downcast_ref() {
         let each: Vec<String> = errors.iter().map(|error| error.render_within(true, columns) + "\n").collect();

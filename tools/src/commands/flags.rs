@@ -133,8 +133,16 @@ pub(crate) fn minimums(strict: bool) -> Minimums {
 
 /// Parses the name of a random stream.
 pub(crate) fn stream() -> impl TypedValueParser<Value = Stream> {
-    let streams = PossibleValuesParser::new(Stream::ALL.map(Stream::name));
-    streams.map(|name| name.parse().expect("one of the possible values"))
+    named(&Stream::ALL, Stream::name)
+}
+
+/// A parser that accepts the name of any value in `all`.
+pub(crate) fn named<T: Copy + Send + Sync>(
+    all: &'static [T],
+    name: fn(T) -> &'static str,
+) -> impl TypedValueParser<Value = T> {
+    let names = PossibleValuesParser::new(all.iter().copied().map(name));
+    names.map(move |given| *all.iter().find(|value| name(**value) == given).expect("one of the possible values"))
 }
 
 #[cfg(test)]

@@ -188,7 +188,7 @@ pub(crate) fn run(
 
     let done = match parse(&args) {
         // clap reports help and version as errors and knows their output stream.
-        Err(error) if error.use_stderr() => Err(error::Usage(error).into()),
+        Err(error) if error.use_stderr() => Err(error.into()),
         Err(help) => {
             let help = wrap::wrap(&help.render().ansi().to_string(), console.width());
             console.print_verbatim(&text::with_dst(&help)).map(|()| Exit::Passed)

@@ -339,7 +339,7 @@ pub(crate) fn run(args: MaelstromArgs, registry: &Registry<'_>, console: &Consol
 
     // Parsing a command line gives all other flags of the sweep their defaults.
     let sweep = SweepArgs::augment_args(clap::Command::new("sweep")).try_get_matches_from(["sweep", "--seeds", &seeds]);
-    let mut sweep = sweep.and_then(|flags| SweepArgs::from_arg_matches(&flags)).map_err(super::error::Usage)?;
+    let mut sweep = sweep.and_then(|flags| SweepArgs::from_arg_matches(&flags))?;
 
     output::prepare_directory(files::directory(&file))?;
     Destination::check(&file, output::Kind::Scenario)?.write(text)?;

@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::Args;
-use clap::builder::{PossibleValuesParser, TypedValueParser};
 use owo_colors::OwoColorize;
 use seedbed::fs::FileSystem;
 use seedbed::scenario::suggest;
@@ -32,7 +31,7 @@ use crate::catalog::kept_run;
 use crate::catalog::registry::Registry;
 use crate::catalog::scenarios::{self, Loaded};
 use crate::commands::console::Console;
-use crate::commands::flags::{CurrentBuild, LimitFlags, Planted, duration, stream};
+use crate::commands::flags::{CurrentBuild, LimitFlags, Planted, duration, named, stream};
 use crate::commands::preflight;
 use crate::exec::batch::Batch;
 use crate::exec::recording;
@@ -65,7 +64,7 @@ pub(crate) struct ReplayArgs {
     #[arg(long, value_name = "NAME")]
     pub node: Vec<String>,
     /// Print only events of this kind
-    #[arg(long, value_name = "KIND", value_parser = kind())]
+    #[arg(long, value_name = "KIND", value_parser = named(&Kind::ALL, Kind::name))]
     pub kind: Vec<Kind>,
     /// Print a backtrace at a virtual time or at the N-th occurrence of an event; under gdb or lldb, also stop there
     #[arg(long, value_name = "TIME|EVENT[:N]", value_parser = break_at)]
@@ -77,7 +76,7 @@ pub(crate) struct ReplayArgs {
     #[arg(long, value_name = "STREAM", value_parser = stream(), requires = "reseed_at")]
     pub only: Option<Stream>,
     /// Simulate this file system instead of the scenario's `[disk] model`
-    #[arg(long, value_name = "NAME", value_parser = file_system())]
+    #[arg(long, value_name = "NAME", value_parser = named(&FileSystem::ALL, FileSystem::name))]
     pub file_system: Option<FileSystem>,
     /// Save the run as a frozen run, in which all draws are fixed; replay it with `dst replay FILE`
     #[arg(long, value_name = "FILE", group = "written")]
@@ -152,16 +151,6 @@ fn reseed(text: &str) -> Result<Reseed, String> {
     Ok(Reseed { at_ns: at.parse::<Time>()?.nanos(), number, only: None })
 }
 
-fn file_system() -> impl TypedValueParser<Value = FileSystem> {
-    let names = PossibleValuesParser::new(FileSystem::ALL.map(FileSystem::name));
-    names.map(|name| FileSystem::ALL.into_iter().find(|it| it.name() == name).expect("one of the possible values"))
-}
-
-fn kind() -> impl TypedValueParser<Value = Kind> {
-    let kinds = PossibleValuesParser::new(Kind::ALL.map(Kind::name));
-    kinds.map(|name| Kind::ALL.into_iter().find(|kind| kind.name() == name).expect("one of the possible values"))
-}
-
 /// Runs the command.
 ///
 /// # Errors
@@ -179,8 +168,8 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
     registry.check_planted(&args.planted.names)?;
     let loaded = scenarios::load_one(&args.scenario, registry).map_err(BadScenarios::from)?;
     // A shrunk scenario or a corpus entry supplies the seed and the planted bugs that the arguments leave out.
-    let (named, names) = loaded.named_run(args.seed, &args.planted.names);
-    let args = &ReplayArgs { seed: named, planted: Planted { names }, ..args.clone() };
+    let (named_seed, names) = loaded.named_run(args.seed, &args.planted.names);
+    let args = &ReplayArgs { seed: named_seed, planted: Planted { names }, ..args.clone() };
     let seed = seed(args, &loaded)?;
     check_planted(args, &loaded)?;
     if args.keep.is_some() && loaded.frozen.is_some() {

@@ -6,82 +6,63 @@ use anyhow::Result;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Parser};
 
 use super::plan::{DEFAULT_TIME_LIMIT, Plan, Stop};
-use crate::commands::error::Usage;
 use crate::report::test::LibtestStyle;
 use crate::sweep::test::cargo::{Cargo, Ignored};
 
-/// A flag of `cargo test`, which is passed on to it.
-struct CargoFlag {
-    name: &'static str,
-    short: Option<char>,
-    /// The name of its value, if it takes one.
-    value: Option<&'static str>,
+fn switch(name: &'static str) -> Arg {
+    Arg::new(name).long(name).action(ArgAction::SetTrue)
 }
 
-impl CargoFlag {
-    const fn switch(name: &'static str) -> CargoFlag {
-        CargoFlag { name, short: None, value: None }
-    }
+fn with_value(name: &'static str, value_name: &'static str) -> Arg {
+    Arg::new(name).long(name).action(ArgAction::Append).value_name(value_name)
+}
 
-    const fn with_value(name: &'static str, value: &'static str) -> CargoFlag {
-        CargoFlag { name, short: None, value: Some(value) }
-    }
-
-    const fn short(self, short: char) -> CargoFlag {
-        CargoFlag { short: Some(short), ..self }
-    }
-
-    fn definition(&self) -> Arg {
-        let flag = Arg::new(self.name).long(self.name).short(self.short);
-        match self.value {
-            Some(value) => flag.action(ArgAction::Append).value_name(value),
-            None => flag.action(ArgAction::SetTrue),
-        }
-    }
-
-    /// Each use of the flag on the command line, as one word.
-    fn words(&self, matches: &ArgMatches) -> Vec<String> {
-        let name = self.name;
-        if self.value.is_some() {
-            matches.get_many::<String>(name).into_iter().flatten().map(|value| format!("--{name}={value}")).collect()
-        } else if matches.get_flag(name) {
-            vec![format!("--{name}")]
-        } else {
-            Vec::new()
-        }
+/// Each use of a flag on the command line, as one word.
+fn words(flag: &Arg, matches: &ArgMatches) -> Vec<String> {
+    let name = flag.get_id().as_str();
+    if flag.get_action().takes_values() {
+        matches.get_many::<String>(name).into_iter().flatten().map(|value| format!("--{name}={value}")).collect()
+    } else if matches.get_flag(name) {
+        vec![format!("--{name}")]
+    } else {
+        Vec::new()
     }
 }
 
 /// Cargo's flags that select packages, features and the profile.
-const BUILD_FLAGS: &[CargoFlag] = &[
-    CargoFlag::with_value("package", "SPEC").short('p'),
-    CargoFlag::switch("workspace"),
-    CargoFlag::with_value("exclude", "SPEC"),
-    CargoFlag::with_value("features", "FEATURES").short('F'),
-    CargoFlag::switch("all-features"),
-    CargoFlag::switch("no-default-features"),
-    CargoFlag::switch("release").short('r'),
-    CargoFlag::with_value("profile", "NAME"),
-    CargoFlag::with_value("manifest-path", "PATH"),
-    CargoFlag::with_value("config", "KEY=VALUE"),
-    CargoFlag::switch("locked"),
-    CargoFlag::switch("offline"),
-    CargoFlag::switch("frozen"),
-];
+fn build_flags() -> Vec<Arg> {
+    vec![
+        with_value("package", "SPEC").short('p'),
+        switch("workspace").alias("all"),
+        with_value("exclude", "SPEC"),
+        with_value("features", "FEATURES").short('F'),
+        switch("all-features"),
+        switch("no-default-features"),
+        switch("release").short('r'),
+        with_value("profile", "NAME"),
+        with_value("manifest-path", "PATH"),
+        with_value("config", "KEY=VALUE"),
+        switch("locked"),
+        switch("offline"),
+        switch("frozen"),
+    ]
+}
 
 /// Cargo's flags that select the targets of a package.
-const SELECTION_FLAGS: &[CargoFlag] = &[
-    CargoFlag::switch("lib"),
-    CargoFlag::switch("bins"),
-    CargoFlag::with_value("bin", "NAME"),
-    CargoFlag::switch("tests"),
-    CargoFlag::with_value("test", "NAME"),
-    CargoFlag::switch("examples"),
-    CargoFlag::with_value("example", "NAME"),
-    CargoFlag::switch("benches"),
-    CargoFlag::with_value("bench", "NAME"),
-    CargoFlag::switch("all-targets"),
-];
+fn selection_flags() -> Vec<Arg> {
+    vec![
+        switch("lib"),
+        switch("bins"),
+        with_value("bin", "NAME"),
+        switch("tests"),
+        with_value("test", "NAME"),
+        switch("examples"),
+        with_value("example", "NAME"),
+        switch("benches"),
+        with_value("bench", "NAME"),
+        switch("all-targets"),
+    ]
+}
 
 /// The flags that were given for `cargo test`, each as one word.
 #[derive(Debug)]
@@ -127,7 +108,7 @@ impl CargoFlags {
         libtest: impl IntoIterator<Item = &'a String>,
         time_limit: Option<Duration>,
     ) -> Result<Plan> {
-        let libtest = Libtest::try_parse_from(libtest).map_err(Usage)?;
+        let libtest = Libtest::try_parse_from(libtest)?;
         // The default targets are those of a plain `cargo test`, without its doctests.
         let selection = if self.selection.is_empty() { vec!["--tests".to_owned()] } else { self.selection.clone() };
         let ignored = match (libtest.ignored, libtest.include_ignored) {
@@ -153,11 +134,7 @@ impl CargoFlags {
 
 impl Args for CargoFlags {
     fn augment_args(command: Command) -> Command {
-        let flags = BUILD_FLAGS.iter().chain(SELECTION_FLAGS).map(|flag| match flag.name {
-            "workspace" => flag.definition().alias("all"),
-            _ => flag.definition(),
-        });
-        command.next_help_heading("Options passed to `cargo test`").args(flags)
+        command.next_help_heading("Options passed to `cargo test`").args(build_flags()).args(selection_flags())
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -167,8 +144,8 @@ impl Args for CargoFlags {
 
 impl FromArgMatches for CargoFlags {
     fn from_arg_matches(matches: &ArgMatches) -> Result<CargoFlags, clap::Error> {
-        let words = |flags: &[CargoFlag]| flags.iter().flat_map(|flag| flag.words(matches)).collect();
-        Ok(CargoFlags { build: words(BUILD_FLAGS), selection: words(SELECTION_FLAGS) })
+        let given = |flags: Vec<Arg>| flags.iter().flat_map(|flag| words(flag, matches)).collect();
+        Ok(CargoFlags { build: given(build_flags()), selection: given(selection_flags()) })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
