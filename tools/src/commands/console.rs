@@ -43,24 +43,8 @@ fn columns_of(stream: impl AsFd) -> Option<usize> {
     terminal_size::terminal_size_of(stream).map(|(columns, _)| usize::from(columns.0).max(MIN_COLUMNS))
 }
 
-/// A progress bar on the screen. Dropping it removes the bar.
-pub(crate) struct ShownBar<'a> {
-    console: &'a Console,
-    bar: ProgressBar,
-}
-
-impl ShownBar<'_> {
-    pub(crate) fn update(&self, position: u64, message: impl Into<String>) {
-        self.bar.set_position(position);
-        self.bar.set_message(message.into());
-    }
-}
-
-impl Drop for ShownBar<'_> {
-    fn drop(&mut self) {
-        self.console.set_bar(None);
-        self.bar.finish_and_clear();
-    }
+fn stream(writer: impl Write + Send + 'static, color: ColorChoice) -> Arc<Mutex<Stream>> {
+    Arc::new(Mutex::new(Stream::new(Box::new(writer), color)))
 }
 
 impl Console {
@@ -75,16 +59,15 @@ impl Console {
         let err = io::stderr();
         let out_color = AutoStream::choice(&out);
         let err_color = AutoStream::choice(&err);
-        let live = err.is_terminal();
         let own = File::from(out.as_fd().try_clone_to_owned().context("cannot redirect standard output")?);
         nix::unistd::dup2_stdout(&err).context("cannot redirect standard output")?;
-        let out_columns = columns_of(&own);
-        let err_columns = columns_of(&err);
         Ok(Console {
-            live,
-            out_columns,
-            err_columns,
-            ..Console::with(Box::new(own), out_color, Box::new(err), err_color)
+            bar: Arc::default(),
+            live: err.is_terminal(),
+            out_columns: columns_of(&own),
+            err_columns: columns_of(&err),
+            out: stream(own, out_color),
+            err: stream(err, err_color),
         })
     }
 
@@ -95,29 +78,14 @@ impl Console {
 
     /// Creates a console that writes results to `out` and diagnostics to `err`, without colours or a progress bar.
     pub fn new(out: impl Write + Send + 'static, err: impl Write + Send + 'static) -> Console {
-        Console::with(Box::new(out), ColorChoice::Never, Box::new(err), ColorChoice::Never)
-    }
-
-    fn with(
-        out: Box<dyn Write + Send>,
-        out_color: ColorChoice,
-        err: Box<dyn Write + Send>,
-        err_color: ColorChoice,
-    ) -> Console {
-        let shared = |stream, color| Arc::new(Mutex::new(AutoStream::new(stream, color)));
         Console {
-            out: shared(out, out_color),
-            err: shared(err, err_color),
+            out: stream(out, ColorChoice::Never),
+            err: stream(err, ColorChoice::Never),
             bar: Arc::default(),
             live: false,
             out_columns: None,
             err_columns: None,
         }
-    }
-
-    /// Whether stderr is a terminal that shows progress.
-    pub(crate) fn is_live(&self) -> bool {
-        self.live
     }
 
     /// Treats both streams as terminals that are `columns` wide, so that text is wrapped to fit.
@@ -180,19 +148,21 @@ impl Console {
         let _ = self.beside_bar(|| write(&self.err, &fit(text, self.err_columns)));
     }
 
-    /// Shows a progress bar, if the console is a terminal.
-    pub(crate) fn progress_bar(&self, length: u64) -> Option<ShownBar<'_>> {
-        if !self.is_live() {
+    /// Shows a progress bar until [`Console::remove_bar`] is called, if the console is a terminal.
+    pub(crate) fn progress_bar(&self, length: u64) -> Option<ProgressBar> {
+        if !self.live {
             return None;
         }
         let style = ProgressStyle::with_template("{bar:30.green} {wide_msg}").expect("a valid template");
         let bar = ProgressBar::with_draw_target(Some(length), ProgressDrawTarget::stderr_with_hz(5)).with_style(style);
-        self.set_bar(Some(bar.clone()));
-        Some(ShownBar { console: self, bar })
+        *self.bar.lock().unwrap_or_else(PoisonError::into_inner) = Some(bar.clone());
+        Some(bar)
     }
 
-    fn set_bar(&self, bar: Option<ProgressBar>) {
-        *self.bar.lock().unwrap_or_else(PoisonError::into_inner) = bar;
+    /// Removes a progress bar from the screen.
+    pub(crate) fn remove_bar(&self, bar: &ProgressBar) {
+        *self.bar.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        bar.finish_and_clear();
     }
 
     /// Calls `write` while the progress bar, if there is one, is hidden.

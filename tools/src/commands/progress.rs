@@ -1,19 +1,64 @@
-//! The progress of a command that tries many variants of a run: a bar on a terminal, or a line now and then in a log.
+//! The progress of a sweep, or of a command that tries many variants of a run.
 
 use std::time::{Duration, Instant};
 
+use indicatif::ProgressBar;
+
+use crate::base::escape;
 use crate::base::observer::{Observer, Progress};
 use crate::base::text::count;
-use crate::commands::console::{Console, ShownBar};
+use crate::commands::console::Console;
+use crate::sweep::engine::listener::Gauge;
 
-/// How often a line is written to a log.
-const LINE_EVERY: Duration = Duration::from_secs(5);
+/// The time until the first line of a log.
+const FIRST_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The progress display of one search. Dropping it removes the bar from the screen.
-struct Bar<'a> {
+/// A bar on a terminal, or a line now and then in a log. Dropping it removes the bar from the screen.
+pub(super) struct Indicator<'a> {
     console: &'a Console,
-    bar: Option<ShownBar<'a>>,
+    bar: Option<ProgressBar>,
     last_line: Instant,
+    /// The time between two lines of a log. It doubles up to `max_interval`, so that a log has few lines.
+    interval: Duration,
+    max_interval: Duration,
+}
+
+impl<'a> Indicator<'a> {
+    pub(super) fn new(console: &'a Console, length: u64, max_interval: Duration) -> Indicator<'a> {
+        let bar = console.progress_bar(length);
+        Indicator { console, bar, last_line: Instant::now(), interval: FIRST_INTERVAL, max_interval }
+    }
+
+    /// Shows `label` beside the bar, or writes `line` to the log if one is due.
+    fn update(&mut self, position: u64, label: String, line: &str) {
+        if let Some(bar) = &self.bar {
+            bar.set_position(position);
+            bar.set_message(label);
+        } else if self.last_line.elapsed() >= self.interval {
+            self.interval = (self.interval * 2).min(self.max_interval);
+            self.last_line = Instant::now();
+            self.console.say(&format!("{line}\n"));
+        }
+    }
+}
+
+impl Drop for Indicator<'_> {
+    fn drop(&mut self) {
+        if let Some(bar) = &self.bar {
+            self.console.remove_bar(bar);
+        }
+    }
+}
+
+impl Gauge for Indicator<'_> {
+    fn show(&mut self, position: u64, label: &str, elapsed: Duration, line: &str) {
+        self.update(position, escape::for_file(label), &format!("{:>4}s  {line}", elapsed.as_secs()));
+    }
+}
+
+/// The progress of one search.
+struct Search<'a> {
+    indicator: Indicator<'a>,
     made: u64,
     what: String,
 }
@@ -24,31 +69,19 @@ impl Observer for Console {
     }
 
     fn search(&self, limit: u64) -> Box<dyn Progress + '_> {
-        let bar = self.progress_bar(limit);
-        Box::new(Bar { console: self, bar, last_line: Instant::now(), made: 0, what: String::new() })
+        Box::new(Search { indicator: Indicator::new(self, limit, FIRST_INTERVAL), made: 0, what: String::new() })
     }
 }
 
-impl Progress for Bar<'_> {
+impl Progress for Search<'_> {
     fn made(&mut self, runs: u64) {
         self.made += runs;
-        self.show();
+        let line = format!("{}, {}", count(self.made, "run"), self.what);
+        self.indicator.update(self.made, line.clone(), &line);
     }
 
     fn now(&mut self, what: String) {
         self.what = what;
-        self.show();
-    }
-}
-
-impl Bar<'_> {
-    fn show(&mut self) {
-        let line = format!("{}, {}", count(self.made, "run"), self.what);
-        if let Some(bar) = &self.bar {
-            bar.update(self.made, line);
-        } else if self.last_line.elapsed() >= LINE_EVERY {
-            self.last_line = Instant::now();
-            self.console.say(&format!("{line}\n"));
-        }
+        self.made(0);
     }
 }

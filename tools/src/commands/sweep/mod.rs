@@ -5,7 +5,6 @@
 
 mod cluster;
 mod code_coverage;
-mod gauge;
 pub(crate) mod merge;
 mod output;
 pub(crate) mod resume;

@@ -1,6 +1,7 @@
 //! What a sweep prints and writes while it is under way.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::Result;
 use clap::Args;
@@ -9,11 +10,11 @@ use seedbed::Report;
 use seedbed::scenario::ScenarioError;
 use serde_json::json;
 
-use super::gauge::TerminalGauge;
 use crate::base::exit::BadScenarios;
 use crate::base::text;
 use crate::commands::console::Console;
 use crate::commands::error;
+use crate::commands::progress::Indicator;
 use crate::exec::batch::Batch;
 use crate::exec::subject::Subject;
 use crate::exec::worker::death;
@@ -21,6 +22,9 @@ use crate::report::sweep::Files;
 use crate::report::sweep::bundles::{Bundles, Shrinking};
 use crate::sweep::engine::listener::{Gauge, Listener, Novelty};
 use crate::sweep::summary::Summary;
+
+/// The longest time between two lines of progress in a log.
+const MAX_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The flags for bundles.
 #[derive(Debug, Args)]
@@ -57,7 +61,7 @@ pub(super) struct Output<'a> {
 
 impl Listener for Output<'_> {
     fn gauge(&self, length: u64) -> Box<dyn Gauge + '_> {
-        Box::new(TerminalGauge::new(self.console, length))
+        Box::new(Indicator::new(self.console, length, MAX_LOG_INTERVAL))
     }
 
     fn failed(&self, report: &Report, novelty: Novelty) -> Result<()> {
