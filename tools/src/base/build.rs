@@ -54,14 +54,9 @@ impl Build {
         Some(self.commit.as_str()).filter(|commit| *commit != UNKNOWN)
     }
 
-    /// Whether the commit alone identifies the build.
-    fn is_committed(&self) -> bool {
-        is_clean(&self.commit)
-    }
-
     /// A string that is equal for two builds that have no [difference](Build::difference).
     pub(crate) fn identity(&self) -> String {
-        if self.is_committed() { self.commit.clone() } else { format!("{} {}", self.commit, self.executable) }
+        if is_clean(&self.commit) { self.commit.clone() } else { format!("{} {}", self.commit, self.executable) }
     }
 
     /// Returns `None` if `other` is the same build, and otherwise explains why it is not, or may not be.
@@ -69,7 +64,7 @@ impl Build {
         if self.commit != other.commit {
             return Some(format!("expected commit {}, found {}", self.commit, other.commit));
         }
-        if self.is_committed() {
+        if is_clean(&self.commit) {
             return None;
         }
         if self.executable == UNKNOWN || other.executable == UNKNOWN {

@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::Args;
 use seedbed::scenario::{Level, ScenarioError};
+use serde::Serialize;
 use serde_json::json;
 
 use crate::base::exit::Exit;
@@ -88,7 +89,9 @@ pub(crate) fn run(args: &CheckArgs, registry: &Registry<'_>, console: &Console) 
     let denied = args.deny_warnings && totals.warnings > 0;
     let exit = if totals.errors > 0 || denied { Exit::BadInput } else { Exit::Passed };
     if args.json {
-        console.json(&totals.line(exit))?;
+        let mut line = json!(totals);
+        line["exit_code"] = json!(exit as u8);
+        console.json(&line)?;
     } else {
         console.print(&format!("{}\n", totals.text()))?;
         if denied && totals.errors == 0 {
@@ -99,7 +102,9 @@ pub(crate) fn run(args: &CheckArgs, registry: &Registry<'_>, console: &Console) 
 }
 
 /// The counts over all files.
-#[derive(Default)]
+/// Its JSON is a stable interface: fields may be added, but are never renamed.
+#[derive(Default, Serialize)]
+#[serde(tag = "type", rename = "check")]
 struct Totals {
     scenarios: usize,
     errors: usize,
@@ -126,19 +131,6 @@ impl Totals {
         let parts: Vec<String> = parts.into_iter().flatten().collect();
         let said = if parts.is_empty() { "all right".to_owned() } else { parts.join(", ") };
         format!("{}: {said}", text::count(self.scenarios as u64, "scenario"))
-    }
-
-    /// This is a stable interface: fields may be added, but are never renamed.
-    fn line(&self, exit: Exit) -> serde_json::Value {
-        json!({
-            "type": "check",
-            "scenarios": self.scenarios,
-            "errors": self.errors,
-            "with_errors": self.with_errors,
-            "warnings": self.warnings,
-            "with_warnings": self.with_warnings,
-            "exit_code": exit as u8,
-        })
     }
 }
 

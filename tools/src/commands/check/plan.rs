@@ -5,9 +5,7 @@
 
 use anyhow::Result;
 use owo_colors::OwoColorize;
-use seedbed::scenario::FOREVER_NS;
-use seedbed::scenario::Plan;
-use seedbed::scenario::WorkloadTable;
+use seedbed::scenario::{FOREVER_NS, Plan, WorkloadTable};
 use seedbed::{Phase, Planned, RunError, Stamp, Time, main_begins, timeline};
 use serde_json::json;
 

@@ -14,11 +14,13 @@ mod table;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::mpsc;
 
 use anyhow::Result;
 use clap::Args;
 use seedbed::history::Ended;
 use seedbed::metric::Histogram;
+use seedbed::trace::{Kind, Recorder};
 use seedbed::{Outcome, RunOptions};
 use serde::Serialize;
 
@@ -143,7 +145,8 @@ fn measure(loaded: &Loaded<'_>, args: &CompareArgs) -> Result<Side> {
     let mut side =
         Side { system: loaded.entry.description.name.clone(), failed: 0, exit: Exit::Passed, seen: BTreeMap::new() };
     for seed in args.seeds.clone() {
-        let (partitions, recorder) = Partitions::recorder();
+        let (sender, faults) = mpsc::channel();
+        let recorder = Recorder::new(Box::new(move |record| _ = sender.send(record))).only([Kind::Fault]);
         let options = RunOptions::default().recorder(recorder).history(true);
         let report = task::run(&task, seed, options).into_report()?;
         if report.outcome != Outcome::Pass && !report.is_only_vacuous() {
@@ -152,7 +155,10 @@ fn measure(loaded: &Loaded<'_>, args: &CompareArgs) -> Result<Side> {
         }
 
         let history = report.history.unwrap_or_default();
-        let partitions = partitions.take();
+        let mut partitions = Partitions::default();
+        for record in faults.try_iter() {
+            partitions.note(record.at_ns, record.payload);
+        }
         let anomalies = reads::anomalies(&history);
         for (at, line) in history.iter().enumerate().filter(|(_, line)| reads::key(line).is_some()) {
             let seen = side.seen.entry(partitions.place(line, &history)).or_default();

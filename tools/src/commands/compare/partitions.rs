@@ -1,10 +1,7 @@
 //! Records the partitions of a run, and assigns each operation to the time before, during or after a partition.
 
-use std::mem;
-use std::sync::{Arc, Mutex, PoisonError};
-
 use seedbed::history::Line;
-use seedbed::trace::{Fault, FaultClass, Kind, Payload, Record, Recorder};
+use seedbed::trace::{Fault, FaultClass, Payload};
 
 /// When an operation was invoked relative to the partitions, and on which side.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,30 +26,9 @@ struct Cut {
     to: u64,
 }
 
-/// Collects the partitions of a run.
-#[derive(Clone, Default)]
-pub(crate) struct CutRecorder(Arc<Mutex<Partitions>>);
-
-impl CutRecorder {
-    /// Takes the partitions after the run.
-    pub(crate) fn take(&self) -> Partitions {
-        mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
-    }
-}
-
 impl Partitions {
-    /// A collector, and the recorder that feeds it.
-    pub(crate) fn recorder() -> (CutRecorder, Recorder) {
-        let collector = CutRecorder::default();
-        let partitions = collector.clone();
-        let sink = move |record: Record| {
-            partitions.0.lock().unwrap_or_else(PoisonError::into_inner).note(record.at_ns, record.payload);
-        };
-        (collector, Recorder::new(Box::new(sink)).only([Kind::Fault]))
-    }
-
     /// Notes that a fault begins or is undone. Faults other than partitions are ignored.
-    fn note(&mut self, now: u64, payload: Payload) {
+    pub(crate) fn note(&mut self, now: u64, payload: Payload) {
         match payload {
             Payload::Fault(fault) if fault.class == FaultClass::Partition => {
                 self.0.push(Cut { fault, from: now, to: u64::MAX });

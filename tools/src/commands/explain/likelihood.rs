@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use clap::Args;
-use seedbed::{Failure, Stream};
+use seedbed::{Failure, Report, Stream};
 use serde_json::json;
 
 use super::ExplainArgs;
@@ -39,9 +39,17 @@ pub(super) struct LikelihoodArgs {
 }
 
 impl LikelihoodArgs {
-    fn measure(&self, subject: &Subject<'_>, seed: u64, failure: &Failure, batch: &Batch) -> Result<Vec<Sample>> {
-        let search = Search { subject, seed, failure, only: self.only, tries: self.tries.into() };
-        search.measure(batch, self.moments.into())
+    /// Measures the chart of a run, given its report and its failure.
+    fn chart<'a>(
+        &self,
+        subject: &Subject<'_>,
+        report: &'a Report,
+        failure: &'a Failure,
+        batch: &Batch,
+    ) -> Result<Chart<'a>> {
+        let (seed, only, tries) = (report.seed, self.only, self.tries.into());
+        let samples = Search { subject, seed, failure, only, tries }.measure(batch, self.moments.into())?;
+        Ok(Chart { samples, tries, failure, faults: &report.faults, only, replay: subject.replay_line(seed) })
     }
 }
 
@@ -51,17 +59,9 @@ impl LikelihoodArgs {
 ///
 /// If the input names no run that fails, or a run cannot be made.
 pub(super) fn print(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batch: &Batch) -> Result<()> {
-    let settings = &args.likelihood;
     let (subject, seed) = origin::of(&args.run, registry, console)?;
     let failing = origin::failing(&subject, seed, &args.run, batch)?;
-    let chart = Chart {
-        samples: &settings.measure(&subject, seed, &failing.failure, batch)?,
-        tries: settings.tries.into(),
-        failure: &failing.failure,
-        faults: &failing.report.faults,
-        only: settings.only,
-        replay: &subject.replay_line(seed),
-    };
+    let chart = args.likelihood.chart(&subject, &failing.report, &failing.failure, batch)?;
     if args.json { console.json(&object(&chart)) } else { console.print(&chart.text()) }
 }
 
@@ -71,16 +71,8 @@ pub(super) fn print(args: &ExplainArgs, registry: &Registry<'_>, console: &Conso
 ///
 /// If the run does not fail, or a run cannot be made.
 pub(super) fn html(settings: &LikelihoodArgs, subject: &Subject<'_>, run: &Recording, batch: &Batch) -> Result<String> {
-    let seed = run.report.seed;
-    let failure = failing::failure(&subject.task(), seed, &run.report)?;
-    Ok(svg::html(&Chart {
-        samples: &settings.measure(subject, seed, &failure, batch)?,
-        tries: settings.tries.into(),
-        failure: &failure,
-        faults: &run.report.faults,
-        only: settings.only,
-        replay: &subject.replay_line(seed),
-    }))
+    let failure = failing::failure(&subject.task(), run.report.seed, &run.report)?;
+    Ok(svg::html(&settings.chart(subject, &run.report, &failure, batch)?))
 }
 
 fn object(chart: &Chart<'_>) -> serde_json::Value {

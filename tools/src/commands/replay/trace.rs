@@ -31,10 +31,8 @@ impl Tracer {
     /// If the breakpoint cannot be set.
     pub(crate) fn new(args: &ReplayArgs, nodes: &[String], console: &Console) -> Result<Arc<Tracer>> {
         let width = nodes.iter().map(|name| name.chars().count()).max().unwrap_or(0);
-        let breakpoint = match &args.break_at {
-            Some(at) => Some(Mutex::new(Breakpoint::new(at.clone(), console.clone())?)),
-            None => None,
-        };
+        let breakpoint =
+            args.break_at.clone().map(|at| Breakpoint::new(at, console.clone())).transpose()?.map(Mutex::new);
         Ok(Arc::new(Tracer {
             args: args.clone(),
             console: console.clone(),

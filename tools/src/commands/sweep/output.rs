@@ -19,7 +19,7 @@ use crate::exec::batch::Batch;
 use crate::exec::subject::Subject;
 use crate::exec::worker::death;
 use crate::report::sweep::Files;
-use crate::report::sweep::bundles::{Bundles, Shrinking};
+use crate::report::sweep::bundles::Bundles;
 use crate::sweep::engine::listener::{Gauge, Listener, Novelty};
 use crate::sweep::summary::Summary;
 
@@ -45,8 +45,7 @@ impl BundleFlags {
     ///
     /// If the directory is not writable.
     pub(super) fn create(&self) -> Result<Option<Bundles>> {
-        let shrinking = if self.no_shrink { Shrinking::Off } else { Shrinking::On };
-        self.bundles.as_deref().map(|directory| Bundles::create(directory, shrinking)).transpose()
+        self.bundles.as_deref().map(|directory| Bundles::create(directory, !self.no_shrink)).transpose()
     }
 }
 

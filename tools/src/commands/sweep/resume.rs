@@ -104,10 +104,7 @@ pub(crate) fn run(args: &ResumeArgs, registry: &Registry<'_>, console: &Console,
 
     // As a task of a cluster, the exit code only says whether to retry. That is useless after bad input, and after the
     // shard has ended with any verdict.
-    let exit = match exit {
-        Ok(exit) => exit,
-        Err(error) => error::print(&error, console),
-    };
+    let exit = exit.unwrap_or_else(|error| error::print(&error, console));
     let is_refused = exit == Exit::BadInput;
     let state = SweepDirectory::open(&args.directory).and_then(|directory| directory.peek(index));
     Ok(if is_refused || matches!(state, Ok(State::Ended(_))) { Exit::Passed } else { Exit::HarnessFailed })

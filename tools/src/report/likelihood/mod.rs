@@ -14,7 +14,7 @@ const WIDTH: u64 = 40;
 /// The data of a chart.
 pub(crate) struct Chart<'a> {
     /// The samples, in order of time.
-    pub samples: &'a [Sample],
+    pub samples: Vec<Sample>,
     /// The number of runs per sample.
     pub tries: u64,
     /// The failure of the original run.
@@ -24,7 +24,7 @@ pub(crate) struct Chart<'a> {
     /// The reseeded stream, or `None` for all.
     pub only: Option<Stream>,
     /// The command that repeats the original run.
-    pub replay: &'a str,
+    pub replay: String,
 }
 
 impl Chart<'_> {
@@ -34,7 +34,7 @@ impl Chart<'_> {
         let what = self.only.map_or("all draws".to_owned(), |only| format!("only the draws of the {only}"));
         let mut text = format!("Runs that fail with `{signature}`, when {what} are reseeded at each time\n\n");
         let mut faults = self.faults.iter().peekable();
-        for sample in self.samples {
+        for sample in &self.samples {
             while let Some(fault) = faults.next_if(|fault| fault_time(fault) <= sample.at_ns) {
                 text += &format!("{:>16}  {}\n", "", one_line(text::WIDTH, fault.trim_start()));
             }

@@ -33,7 +33,7 @@ pub(crate) fn html(chart: &Chart<'_>) -> String {
     }
     let mut points = String::new();
     let mut dots = String::new();
-    for sample in chart.samples {
+    for sample in &chart.samples {
         let at_ns = sample.at_ns;
         let x = x(sample.at_ns);
         let y = y(sample.failed, chart.tries);

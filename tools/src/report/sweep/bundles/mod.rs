@@ -38,19 +38,11 @@ use directory::{Version, beside, bundles_in, replace, version_of};
 /// The most letters of a signature that go into a directory's name.
 const LONGEST_SLUG: usize = 60;
 
-/// Whether each bundle gets the smallest scenario with its failure.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Shrinking {
-    /// The run of each bug is shrunk.
-    On,
-    /// A bundle has only the original run.
-    Off,
-}
-
 /// Where the bundles go.
 pub(crate) struct Bundles {
     directory: PathBuf,
-    shrinking: Shrinking,
+    /// Whether a bundle also gets the smallest scenario with its failure.
+    shrinks: bool,
     /// The *early* bundles, which were written while the sweep was still running.
     early: RefCell<BTreeMap<PathBuf, Version>>,
 }
@@ -61,9 +53,9 @@ impl Bundles {
     /// # Errors
     ///
     /// If the directory is not writable.
-    pub(crate) fn create(directory: &Path, shrinking: Shrinking) -> Result<Bundles> {
+    pub(crate) fn create(directory: &Path, shrinks: bool) -> Result<Bundles> {
         output::prepare_directory(directory)?;
-        Ok(Bundles { directory: directory.to_owned(), shrinking, early: RefCell::default() })
+        Ok(Bundles { directory: directory.to_owned(), shrinks, early: RefCell::default() })
     }
 
     /// Repeats the run of each failure in a fresh process, writes its bundle, and records the path in the summary. A
@@ -76,7 +68,7 @@ impl Bundles {
     }
 
     fn write_all(&self, summary: &mut Summary, subjects: &[Subject<'_>], batch: &Batch) -> Result<()> {
-        let shrinks = self.shrinking == Shrinking::On && !summary.interrupted;
+        let shrinks = self.shrinks && !summary.interrupted;
         for failure in &mut summary.failures {
             let Some(subject) = subject_of(failure, subjects) else { continue };
             let place = self.directory.join(name(failure));
