@@ -14,7 +14,7 @@ use seedbed::trace::Record;
 use crate::base::output::Kind;
 use crate::exec::recording::{self, RecordOptions, Recording, is_shown};
 use crate::exec::worker::task::Task;
-use crate::report::{explain, run};
+use crate::report::{explain, partial, run};
 
 /// The files that every run has.
 pub(crate) const FILES: [&str; 5] = ["trace.txt", "history.jsonl", "frozen.toml", "report.json", PAGE];
@@ -62,12 +62,7 @@ pub(crate) fn write(task: &Task<'_>, seed: u64, directory: &Path) -> Result<Repo
     }
     trace.file.flush()?;
 
-    let mut history = BufWriter::new(File::create(directory.join("history.jsonl"))?);
-    for line in run.report.history.iter().flatten() {
-        serde_json::to_writer(&mut history, line)?;
-        writeln!(history)?;
-    }
-    history.flush()?;
+    partial::write_history(&directory.join("history.jsonl"), run.report.history.as_deref().unwrap_or_default())?;
 
     fs::write(directory.join("frozen.toml"), run.report.frozen.as_deref().unwrap_or_default())?;
     fs::write(directory.join(PAGE), Kind::Page.marked(explain::page::html(&run, None)?))?;

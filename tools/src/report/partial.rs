@@ -44,7 +44,8 @@ pub(crate) fn write(task: &Task<'_>, seed: u64, directory: &Path) -> Result<()> 
     Ok(())
 }
 
-fn write_history(path: &Path, lines: &[Line]) -> io::Result<()> {
+/// Writes a history as JSON lines.
+pub(super) fn write_history(path: &Path, lines: &[Line]) -> io::Result<()> {
     let mut file = BufWriter::new(File::create(path)?);
     for line in lines {
         serde_json::to_writer(&mut file, line)?;

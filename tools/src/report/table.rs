@@ -1,9 +1,15 @@
 //! Tables for a terminal.
 
-use comfy_table::{ContentArrangement, Table};
+use comfy_table::{CellAlignment, ContentArrangement, Table, presets};
 
-/// The lines of a table. If the table is wider than `width`, its cells wrap.
-pub(crate) fn lines(mut table: Table, width: usize) -> String {
+/// The lines of a table without borders. The first `labels` columns are aligned to the left, and the others to the
+/// right. If the table is wider than `width`, its cells wrap.
+pub(crate) fn lines(mut table: Table, labels: usize, width: usize) -> String {
+    table.load_style(presets::NOTHING).enforce_styling().style_text_only();
+    for (i, column) in table.column_iter_mut().enumerate() {
+        column.set_padding((if i == 0 { 0 } else { 2 }, 0));
+        column.set_cell_alignment(if i < labels { CellAlignment::Left } else { CellAlignment::Right });
+    }
     table.set_content_arrangement(ContentArrangement::Dynamic).set_width(u16::try_from(width).unwrap_or(u16::MAX));
     table.lines().map(|line| line.trim_end().to_owned() + "\n").collect()
 }

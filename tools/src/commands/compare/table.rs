@@ -1,6 +1,6 @@
 //! Formats the result of `dst compare` as a table or as JSON.
 
-use comfy_table::{CellAlignment, Table, presets};
+use comfy_table::Table;
 use serde_json::{Value, json};
 
 use super::partitions::Place;
@@ -11,7 +11,6 @@ use crate::report::table;
 /// The comparison as a table for a terminal.
 pub(crate) fn text(sides: &[Side], seeds: u64, width: usize) -> String {
     let mut table = Table::new();
-    table.load_style(presets::NOTHING).enforce_styling().style_text_only();
     table.set_header(["system", "", "available", "p50", "p99", "stale reads", "lost writes"]);
     for side in sides {
         let mut name = side.system.as_str();
@@ -22,11 +21,7 @@ pub(crate) fn text(sides: &[Side], seeds: u64, width: usize) -> String {
             name = "";
         }
     }
-    for (i, column) in table.column_iter_mut().enumerate() {
-        column.set_padding((if i == 0 { 0 } else { 2 }, 0));
-        column.set_cell_alignment(if i < 2 { CellAlignment::Left } else { CellAlignment::Right });
-    }
-    let mut text = format!("{}\n{} of each system", table::lines(table, width), count(seeds, "run"));
+    let mut text = format!("{}\n{} of each system", table::lines(table, 2, width), count(seeds, "run"));
     for side in sides.iter().filter(|side| side.failed > 0) {
         text += &format!(", {} of {} failed", side.failed, side.system);
     }

@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 
 use seedbed::check::transactions::{Cycle, Involved};
 
-use super::linearization::{Clock, escaped};
+use super::linearization::{Clock, TIMES, escaped, grid_line, sorted};
 
 /// Width of a column, of the names to the left, and of the arrows to the right, in pixels.
 const COLUMN: usize = 90;
@@ -16,7 +16,6 @@ const ARROWS: usize = 200;
 /// Height of a lane, of a bar, and of the times above.
 const LANE: usize = 46;
 const BAR: usize = 20;
-const TIMES: usize = 24;
 
 /// Renders the picture. The same transactions give the same bytes.
 pub(crate) fn html(cycle: &Cycle, clock: Clock<'_>) -> String {
@@ -47,20 +46,13 @@ fn is_cycle(transactions: &[Involved]) -> bool {
 }
 
 fn drawing(transactions: &[Involved], clock: Clock<'_>) -> String {
-    let mut moments: Vec<u64> =
-        transactions.iter().flat_map(|one| [Some(one.invoked_ns), one.ended_ns]).flatten().collect();
-    moments.sort_unstable();
-    moments.dedup();
+    let moments = sorted(transactions.iter().flat_map(|one| [Some(one.invoked_ns), one.ended_ns]).flatten());
     let x = |moment: u64| NAMES + moments.partition_point(|other| *other < moment) * COLUMN;
     let end = NAMES + moments.len() * COLUMN;
     let width = end + ARROWS;
     let height = TIMES + transactions.len() * LANE;
     let mut svg = format!("<div class=\"scroll\">\n<svg width=\"{width}\" height=\"{height}\">\n");
-    for moment in &moments {
-        let x = x(*moment);
-        writeln!(svg, "<line class=\"grid\" x1=\"{x}\" y1=\"{TIMES}\" x2=\"{x}\" y2=\"{height}\"/>").ok();
-        writeln!(svg, "<text class=\"time\" x=\"{x}\" y=\"14\">{}</text>", clock(*moment)).ok();
-    }
+    svg.extend(moments.iter().map(|moment| grid_line(x(*moment), height, &clock(*moment))));
     let middle = |lane: usize| TIMES + lane * LANE + LANE / 2;
     for (lane, one) in transactions.iter().enumerate() {
         let from = x(one.invoked_ns);

@@ -4,6 +4,7 @@
 //! outside that order are red. Time is not to scale, because only the order matters: each invocation and response has
 //! its own column. A table below gives the state after each operation.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use seedbed::Stamp;
@@ -14,7 +15,7 @@ const COLUMN: usize = 30;
 const NAMES: usize = 90;
 /// Height of a lane, and of the times above.
 const LANE: usize = 44;
-const TIMES: usize = 24;
+pub(super) const TIMES: usize = 24;
 /// Height of a bar.
 const BAR: usize = 22;
 /// The approximate width of a letter.
@@ -58,22 +59,15 @@ pub(crate) fn html(explanation: &Explanation, clock: Clock<'_>) -> String {
 
 /// The lanes with their bars.
 fn drawing(operations: &[Step], clock: Clock<'_>) -> String {
-    let mut moments: Vec<u64> =
-        operations.iter().flat_map(|step| [Some(step.invoked_ns), step.ended_ns]).flatten().collect();
-    moments.sort_unstable();
-    moments.dedup();
-    let mut processes: Vec<u32> = operations.iter().map(|step| step.process).collect();
-    processes.sort_unstable();
-    processes.dedup();
+    let moments = sorted(operations.iter().flat_map(|step| [Some(step.invoked_ns), step.ended_ns]).flatten());
+    let processes = sorted(operations.iter().map(|step| step.process));
     let column = |moment: u64| moments.partition_point(|other| *other < moment);
     let width = NAMES + (moments.len() + 2) * COLUMN;
     let height = TIMES + processes.len() * LANE;
 
     let mut svg = format!("<div class=\"scroll\">\n<svg width=\"{width}\" height=\"{height}\">\n");
     for (place, moment) in moments.iter().enumerate().step_by(LABELLED) {
-        let x = NAMES + place * COLUMN;
-        writeln!(svg, "<line class=\"grid\" x1=\"{x}\" y1=\"{TIMES}\" x2=\"{x}\" y2=\"{height}\"/>").ok();
-        writeln!(svg, "<text class=\"time\" x=\"{x}\" y=\"14\">{}</text>", clock(*moment)).ok();
+        svg += &grid_line(NAMES + place * COLUMN, height, &clock(*moment));
     }
     for (lane, process) in processes.iter().enumerate() {
         let y = TIMES + lane * LANE + LANE / 2;
@@ -120,6 +114,17 @@ fn drawing(operations: &[Step], clock: Clock<'_>) -> String {
         }
     }
     svg + &points + "</svg>\n</div>\n"
+}
+
+/// The distinct values, in ascending order.
+pub(super) fn sorted<T: Ord>(values: impl Iterator<Item = T>) -> Vec<T> {
+    Vec::from_iter(BTreeSet::from_iter(values))
+}
+
+/// A vertical line with its time above it.
+pub(super) fn grid_line(x: usize, height: usize, time: &str) -> String {
+    let line = format!("<line class=\"grid\" x1=\"{x}\" y1=\"{TIMES}\" x2=\"{x}\" y2=\"{height}\"/>");
+    format!("{line}\n<text class=\"time\" x=\"{x}\" y=\"14\">{time}</text>\n")
 }
 
 fn table(explanation: &Explanation, clock: Clock<'_>) -> String {

@@ -66,12 +66,7 @@ pub(crate) fn capture(run: &Recording) -> Vec<u8> {
     // Only the record of a send has the payload, and only a later record says that the message was lost.
     let messages = || run.records.iter().filter_map(|record| Some((record, record.message()?)));
     let mut sent: BTreeMap<u64, &Message> = BTreeMap::new();
-    let mut lost: BTreeMap<u64, &str> = BTreeMap::new();
-    for (_, message) in messages() {
-        if let Some(why) = &message.lost {
-            lost.insert(message.number, why);
-        }
-    }
+    let lost = BTreeMap::from_iter(messages().filter_map(|(_, it)| Some((it.number, it.lost.as_deref()?))));
     for (record, message) in messages() {
         let (interface, flags) = match record.kind {
             Kind::Send => (message.from.node, OUTBOUND),

@@ -167,7 +167,7 @@ fn describe_bug(failure: &Failure, summary: &Summary) -> String {
     let place =
         format!("{}; the shortest is {} seed {seed}{}", count(failure.count, "run"), code(scenario), at(failure));
     let name = code(failure.name_among(&summary.failures));
-    let since = since(failure, summary);
+    let since = summary.trend_of(failure).map_or(String::new(), |bug| format!(": {}", words::since(bug)));
     let mut text = format!("\n### {name} in {}{since}\n\n{place}\n\n", code(system));
     let commands = std::iter::once(failure.how_to_repeat().to_owned()).chain(failure.next_steps());
     text += &block("console", &commands.collect::<Vec<_>>().join("\n"));
@@ -180,11 +180,6 @@ fn describe_bug(failure: &Failure, summary: &Summary) -> String {
     }
     text.extend(attachments(failure).iter().map(|file| format!("- [{}](<{file}>)\n", code(file))));
     text
-}
-
-/// The state of a bug across commits, to follow its name.
-fn since(failure: &Failure, summary: &Summary) -> String {
-    summary.trend_of(failure).map_or(String::new(), |bug| format!(": {}", words::since(bug)))
 }
 
 fn listed(line: impl AsRef<str>) -> String {

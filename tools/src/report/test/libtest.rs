@@ -9,10 +9,6 @@ use crate::sweep::test::trial::{TestStatus, Tried};
 
 pub(crate) struct LibtestStyle;
 
-fn title(suite: &Suite) -> String {
-    format!("{:>12} {}\n", "Running".green().bold(), suite.name)
-}
-
 impl Style for LibtestStyle {
     fn list(&self, suite: &Suite) -> String {
         let tests = suite.tests.iter().filter(|test| test.left_out != Some(LeftOut::NoHarness));
@@ -21,7 +17,8 @@ impl Style for LibtestStyle {
     }
 
     fn header(&self, suite: &Suite) -> String {
-        format!("{}\nrunning {}\n", title(suite), count(suite.tests.len() as u64, "test"))
+        let tests = count(suite.tests.len() as u64, "test");
+        format!("{:>12} {}\n\nrunning {tests}\n", "Running".green().bold(), suite.name)
     }
 
     fn line(&self, test: &Tried) -> String {

@@ -127,10 +127,12 @@ fn unmet(all: &[Unmet], width: usize, most: usize) -> String {
     for Unmet { scenario, explanation, replay, .. } in all.iter().take(most) {
         text += &format!("\n  {scenario}\n{}    {}\n", paragraph(explanation, width), replay.cyan());
     }
-    if all.len() > most {
-        text += &format!("  and {} more; --verbose shows all\n", all.len() - most);
-    }
-    text
+    text + &omitted(all.len(), most)
+}
+
+/// The line that ends a list of `all` items, of which only `most` are shown.
+fn omitted(all: usize, most: usize) -> String {
+    if all > most { format!("  and {} more; --verbose shows all\n", all - most) } else { String::new() }
 }
 
 fn vacuous(summary: &Summary, width: usize, most: usize) -> String {
@@ -146,10 +148,7 @@ fn vacuous(summary: &Summary, width: usize, most: usize) -> String {
             &paragraph(&format!("seed {}: {}", vacuous.seed, text::one_line(4 * width, &vacuous.explanation)), width);
         text += &format!("    {}\n", vacuous.replay.cyan());
     }
-    if scenarios > most {
-        text += &format!("  and {} more; --verbose shows all\n", scenarios - most);
-    }
-    text
+    text + &omitted(scenarios, most)
 }
 
 fn drifted(all: &[Drift], most: usize) -> String {
@@ -160,10 +159,7 @@ fn drifted(all: &[Drift], most: usize) -> String {
     for drift in all.iter().take(most) {
         text += &format!("  {}\n    {}\n", drift.scenario, drift.explanation());
     }
-    if all.len() > most {
-        text += &format!("  and {} more; --verbose shows all\n", all.len() - most);
-    }
-    text + "  if the change of behaviour is intended, repeat the sweep with --refresh\n"
+    text + &omitted(all.len(), most) + "  if the change of behaviour is intended, repeat the sweep with --refresh\n"
 }
 
 fn describe_searches(title: &str, searches: &[Search]) -> String {

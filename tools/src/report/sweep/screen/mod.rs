@@ -10,7 +10,7 @@ mod unexercised;
 
 use std::path::Path;
 
-use comfy_table::{Attribute, Cell, CellAlignment, Color, Table, presets};
+use comfy_table::{Attribute, Cell, Color, Table};
 use owo_colors::OwoColorize;
 
 use crate::base::exit::Exit;
@@ -85,14 +85,9 @@ fn colored(n: u64, color: Color) -> Cell {
 /// A table with a name and some numbers in each row.
 fn numbers(titles: &[&str], rows: impl Iterator<Item = Vec<Cell>>, width: usize) -> String {
     let mut table = Table::new();
-    table.load_style(presets::NOTHING).enforce_styling().style_text_only();
     table.set_delimiter('/');
     table.set_header(titles.iter().map(|title| Cell::new(title).add_attribute(Attribute::Bold))).add_rows(rows);
-    for (i, column) in table.column_iter_mut().enumerate() {
-        column.set_padding((if i == 0 { 0 } else { 2 }, 0));
-        column.set_cell_alignment(if i == 0 { CellAlignment::Left } else { CellAlignment::Right });
-    }
-    table::lines(table, width)
+    table::lines(table, 1, width)
 }
 
 /// Suggests a command that finds a planted bug, the one that needs the fewest seeds. This is done only after a sweep of
