@@ -3,8 +3,6 @@
 //! Each transaction has a lane with a bar from its beginning to its commit, and an arrow to the transaction that must
 //! come after it. Time is not to scale. A table below the picture gives the reason for each arrow.
 
-use std::fmt::Write as _;
-
 use seedbed::check::transactions::{Cycle, Involved};
 
 use super::linearization::{Clock, TIMES, escaped, grid_line, sorted};
@@ -29,13 +27,11 @@ pub(crate) fn html(cycle: &Cycle, clock: Clock<'_>) -> String {
     html += "<table>\n<tr><th></th><th>client</th><th>transaction</th><th>why it comes before the next</th></tr>\n";
     for (n, Involved { client, accesses, why, .. }) in (1..).zip(&cycle.transactions) {
         let why = escaped(why.as_deref().unwrap_or_default());
-        writeln!(
-            html,
-            "<tr><td>T{n}</td><td>{}</td><td>{}</td><td>{why}</td></tr>",
+        html += &format!(
+            "<tr><td>T{n}</td><td>{}</td><td>{}</td><td>{why}</td></tr>\n",
             escaped(client),
             escaped(accesses)
-        )
-        .ok();
+        );
     }
     html + "</table>\n"
 }
@@ -61,16 +57,14 @@ fn drawing(transactions: &[Involved], clock: Clock<'_>) -> String {
         let class = if one.ended_ns.is_some() { "placed" } else { "open" };
         let client = escaped(&one.client);
         let accesses = escaped(&one.accesses);
-        writeln!(
-            svg,
+        svg += &format!(
             "<text class=\"lane\" x=\"4\" y=\"{}\">T{} {client}</text>\n<g><title>{accesses}</title><rect class=\"{class}\" \
-             x=\"{from}\" y=\"{}\" width=\"{}\" height=\"{BAR}\" rx=\"3\"/></g>",
+             x=\"{from}\" y=\"{}\" width=\"{}\" height=\"{BAR}\" rx=\"3\"/></g>\n",
             y + 4,
             lane + 1,
             y - BAR / 2,
             (to - from).max(6),
-        )
-        .ok();
+        );
     }
     let arrows = if is_cycle(transactions) { transactions.len() } else { 0 };
     for lane in 0..arrows {
@@ -81,13 +75,11 @@ fn drawing(transactions: &[Involved], clock: Clock<'_>) -> String {
         let bend = end + 20 + ((ARROWS - 40) * lane.abs_diff(next) / transactions.len()).max(20);
         // Incoming and outgoing arrows meet a bar at different heights.
         let (from, to) = if next > lane { (from + 7, to - 2) } else { (from - 7, to + 2) };
-        writeln!(
-            svg,
+        svg += &format!(
             "<path class=\"arrow\" d=\"M{end} {from} C{bend} {from} {bend} {to} {} {to}\"/>\
-             <path class=\"head\" d=\"M{end} {to} l10 -5 v10 z\"/>",
+             <path class=\"head\" d=\"M{end} {to} l10 -5 v10 z\"/>\n",
             end + 10
-        )
-        .ok();
+        );
     }
     svg + "</svg>\n</div>\n"
 }

@@ -5,7 +5,6 @@
 //! its own column. A table below gives the state after each operation.
 
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 
 use seedbed::Stamp;
 use seedbed::check::linearizable::{Explanation, Step};
@@ -44,11 +43,9 @@ pub(crate) fn html(explanation: &Explanation, clock: Clock<'_>) -> String {
     );
     if *hidden > 0 {
         let before = escaped(&explanation.before);
-        write!(
-            html,
+        html += &format!(
             " The first {hidden} operations of the prefix are omitted; they result in the state <code>{before}</code>."
-        )
-        .ok();
+        );
     }
     html += "</p>\n<p>Each lane is a process, and each bar is an operation from invocation to completion. Dashed \
              operations had not completed, and are assumed to have taken effect. Numbered points are linearization \
@@ -73,7 +70,7 @@ fn drawing(operations: &[Step], clock: Clock<'_>) -> String {
         let y = TIMES + lane * LANE + LANE / 2;
         let client = operations.iter().find(|step| step.process == *process).map_or("", |step| &step.client);
         let client = escaped(&fitting(client, NAMES / LETTER));
-        writeln!(svg, "<text class=\"lane\" x=\"4\" y=\"{}\">{client}</text>", y + 4).ok();
+        svg += &format!("<text class=\"lane\" x=\"4\" y=\"{}\">{client}</text>\n", y + 4);
     }
 
     // Each operation takes effect as early as possible: after its invocation and after its predecessor.
@@ -92,25 +89,21 @@ fn drawing(operations: &[Step], clock: Clock<'_>) -> String {
         };
         let wide = to - from;
         let text = escaped(&fitting(&words(step), wide.saturating_sub(10) / LETTER));
-        writeln!(
-            svg,
+        svg += &format!(
             "<g><title>{}</title><rect class=\"{class}\" x=\"{from}\" y=\"{y}\" width=\"{wide}\" height=\"{BAR}\" rx=\"3\"/>\
-             <text class=\"op\" x=\"{}\" y=\"{}\">{text}</text></g>",
+             <text class=\"op\" x=\"{}\" y=\"{}\">{text}</text></g>\n",
             escaped(&hover(step, clock)),
             from + 5,
             y + 15,
-        )
-        .ok();
+        );
         if let Some(place) = step.place {
             earliest = (earliest + COLUMN / 3).max(from + 4).min(to);
-            writeln!(
-                points,
+            points += &format!(
                 "<circle class=\"point\" cx=\"{earliest}\" cy=\"{0}\" r=\"8\"/>\
-                 <text class=\"number\" x=\"{earliest}\" y=\"{1}\">{place}</text>",
+                 <text class=\"number\" x=\"{earliest}\" y=\"{1}\">{place}</text>\n",
                 y + BAR,
                 y + BAR + 3,
-            )
-            .ok();
+            );
         }
     }
     svg + &points + "</svg>\n</div>\n"
@@ -140,11 +133,10 @@ fn table(explanation: &Explanation, clock: Clock<'_>) -> String {
         let words = escaped(&words(step));
         let client = escaped(&step.client);
         let when = when(step, clock);
-        writeln!(
-            rows,
-            "<tr class=\"{class}\"><td>{place}</td><td>{client}</td><td>{words}</td><td>{when}</td><td>{state}</td></tr>"
-        )
-        .ok();
+        rows += &format!(
+            "<tr class=\"{class}\"><td>{place}</td><td>{client}</td><td>{words}</td><td>{when}</td>\
+             <td>{state}</td></tr>\n"
+        );
     }
     rows + "</table>\n"
 }

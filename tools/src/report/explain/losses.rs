@@ -1,7 +1,6 @@
 //! The data that a disk lost in each power loss.
 
 use std::cmp::Reverse;
-use std::fmt::Write;
 
 use seedbed::Stamp;
 use seedbed::trace::{Payload, Unsynced};
@@ -69,12 +68,12 @@ impl Crash<'_> {
 pub(super) fn html(run: &Recording) -> String {
     let mut html = String::new();
     for Crash { node, at_ns, losses, .. } in of(run) {
-        write!(html, "<ol><li class=\"head\">{} loses power at {}</li>", escaped(node), Stamp(at_ns)).ok();
+        html += &format!("<ol><li class=\"head\">{} loses power at {}</li>", escaped(node), Stamp(at_ns));
         for (event, lost) in losses.iter().take(MAX_LISTED) {
-            write!(html, "<li data-event=\"{event}\"><span>{}</span></li>", escaped(&lost.to_string())).ok();
+            html += &format!("<li data-event=\"{event}\"><span>{}</span></li>", escaped(&lost.to_string()));
         }
         if losses.len() > MAX_LISTED {
-            write!(html, "<li>and {} more</li>", losses.len() - MAX_LISTED).ok();
+            html += &format!("<li>and {} more</li>", losses.len() - MAX_LISTED);
         }
         html += "</ol>";
     }

@@ -1,7 +1,5 @@
 //! What the programs of each node have printed.
 
-use std::fmt::Write;
-
 use seedbed::Stamp;
 use seedbed::trace::{OutputStream, Payload, Record};
 
@@ -35,11 +33,11 @@ pub(super) fn html(run: &Recording) -> String {
         }
         let cut = if last.len() < lines.len() { format!("the last {} of ", last.len()) } else { String::new() };
         let count = text::count(lines.len() as u64, "line");
-        write!(html, "<details><summary><b>{}</b>: {cut}{count}</summary><ol>", escaped(node)).ok();
+        html += &format!("<details><summary><b>{}</b>: {cut}{count}</summary><ol>", escaped(node));
         for (event, Record { at_ns, text, .. }) in last {
             let at = Stamp(*at_ns);
             let line = escaped(&text::clipped(500, text));
-            write!(html, "<li data-event=\"{event}\"><time>{at}</time><span>{line}</span></li>").ok();
+            html += &format!("<li data-event=\"{event}\"><time>{at}</time><span>{line}</span></li>");
         }
         html += "</ol></details>";
     }

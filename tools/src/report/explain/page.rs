@@ -1,7 +1,5 @@
 //! Assembles the HTML page of a run. It is a single file, which needs neither other files nor the network.
 
-use std::fmt::Write;
-
 use anyhow::Result;
 use seedbed::check::Details;
 use seedbed::{Outcome, Stamp};
@@ -107,14 +105,12 @@ fn panes(run: &Recording, story: &Story, likelihood: Option<String>) -> (String,
         let at = Stamp(failure.at_ns);
         let signature = escaped(&failure.signature);
         let explanation = escaped(&failure.explanation);
-        write!(check_text, "<pre><b>{signature}</b> at {at}\n{explanation}</pre>").ok();
+        check_text += &format!("<pre><b>{signature}</b> at {at}\n{explanation}</pre>");
         if !failure.subscriptions.is_empty() {
             let event_names = failure.subscriptions.join(",");
-            write!(
-                check_text,
+            check_text += &format!(
                 "<p><button data-query=\"type:{event_names}\">Show the events that this check observes</button></p>"
-            )
-            .ok();
+            );
         }
     }
     if !check_text.is_empty() {
@@ -149,12 +145,10 @@ fn panes(run: &Recording, story: &Story, likelihood: Option<String>) -> (String,
     let mut panes = String::new();
     for (place, (title, content)) in parts.iter().enumerate() {
         let (selected, hidden) = if place == 0 { ("true", "") } else { ("false", " hidden") };
-        write!(
-            tabs,
+        tabs += &format!(
             "<button role=\"tab\" aria-selected=\"{selected}\" aria-controls=\"pane{place}\">{title}</button>"
-        )
-        .ok();
-        writeln!(panes, "<div class=\"pane\" id=\"pane{place}\" role=\"tabpanel\"{hidden}>{content}</div>").ok();
+        );
+        panes += &format!("<div class=\"pane\" id=\"pane{place}\" role=\"tabpanel\"{hidden}>{content}</div>\n");
     }
     (tabs, panes)
 }
@@ -164,22 +158,20 @@ fn about(run: &Recording) -> String {
     let report = &run.report;
     let mut about = format!("<pre>scenario {}\nseed     {}\n", escaped(&report.scenario), report.seed);
     for (path, value) in &report.draws {
-        writeln!(about, "drawn    {} = {}", escaped(path), escaped(value)).ok();
+        about += &format!("drawn    {} = {}\n", escaped(path), escaped(value));
     }
-    write!(about, "\n{}:\n", text::count(report.faults.len() as u64, "fault")).ok();
+    about += &format!("\n{}:\n", text::count(report.faults.len() as u64, "fault"));
     for line in report.faults.iter().chain(&report.skipped_faults) {
-        writeln!(about, "  {}", escaped(line)).ok();
+        about += &format!("  {}\n", escaped(line));
     }
     if run.dropped > 0 {
         let kept = run.records.len();
         let all = run.dropped + kept;
-        write!(
-            about,
+        about += &format!(
             "\nThis page contains {kept} of {all} events: the last ones, and the most important earlier ones. "
-        )
-        .ok();
+        );
         about += "`dst replay --trace` prints all of them.\n";
     }
-    write!(about, "\ndigest {}\nworld  {}\n</pre>", report.digest, report.world).ok();
+    about += &format!("\ndigest {}\nworld  {}\n</pre>", report.digest, report.world);
     about
 }
