@@ -30,7 +30,7 @@ use seedbed::models::{CounterOp, SetOp, Store, StoreOp};
 use seedbed::scenario::Diagnostic;
 use seedbed::{Cluster, Manifest, Phase, System};
 use serde::Deserialize;
-use toml::Value;
+use toml::{Table, Value};
 
 use params::{Params, Workload};
 use requests::{Echo, Generate};
@@ -40,20 +40,13 @@ pub(crate) const NAME: &str = "maelstrom";
 
 /// What a scenario declares for all seeds. Any value is accepted here, since [`Params`] reports the wrong ones.
 #[derive(Debug, Default, Deserialize)]
-pub(crate) struct Maelstrom {
-    command: Option<Value>,
-    bin: Option<Value>,
-    workload: Option<Value>,
-    mounts: Option<Value>,
-}
-
-fn text(value: &Option<Value>) -> Option<&str> {
-    value.as_ref()?.as_str()
-}
+#[serde(transparent)]
+pub(crate) struct Maelstrom(Table);
 
 impl Maelstrom {
     fn executable(&self) -> Option<seedbed::program::Executable> {
-        crate::programs::Source { command: text(&self.command), bin: text(&self.bin) }.executable()
+        let text = |key| self.0.get(key)?.as_str();
+        crate::programs::Source { command: text("command"), bin: text("bin") }.executable()
     }
 }
 
@@ -79,10 +72,10 @@ impl System for Maelstrom {
         if let Some(executable) = self.executable() {
             m.executable(executable);
         }
-        for path in self.mounts.iter().filter_map(Value::as_array).flatten().filter_map(Value::as_str) {
+        for path in self.0.get("mounts").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str) {
             m.mount(path);
         }
-        let workload = self.workload.clone().and_then(|value| value.try_into().ok());
+        let workload = self.0.get("workload").and_then(|value| value.clone().try_into().ok());
         if matches!(workload, Some(Workload::Broadcast | Workload::GSet)) {
             m.consistency::<checks::Stable>();
         }

@@ -10,8 +10,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use schemars::JsonSchema;
-use seedbed::check::{Invariant, Violation};
-use seedbed::event::{self, On};
 use seedbed::history::{self, Op};
 use seedbed::host::Executables;
 use seedbed::program::{Executable, GoCommand, Program};
@@ -19,6 +17,7 @@ use seedbed::scenario::Diagnostic;
 use seedbed::{Client, Cluster, FailureKind, Manifest, NoArgs, Phase, System};
 use serde::{Deserialize, Serialize};
 
+use crate::violations::{self, report_violation};
 use output::Excerpt;
 use runner::{Ending, Runner, Verdict};
 
@@ -114,7 +113,7 @@ impl System for Test {
         m.name(NAME, "An existing test, for `dst test`").client_role(NAME);
         // Only the last phase ends with its workload, however long that takes.
         m.workload("idle", async |_, _: NoArgs| {}).workload("run", run).suggest(Phase::Final, "run");
-        m.ops::<Run>().invariant::<TestResult>();
+        m.ops::<Run>().named_invariant(NAME, violations::oracle);
     }
 
     fn declare(&self, m: &mut Manifest<Self>) {
@@ -198,9 +197,10 @@ async fn run(cx: Client<Params>, _: NoArgs) {
     let code = child.wait().await;
 
     let (judge, excerpt) = &*seen.borrow();
-    let failed = match judge.verdict(Ending { code, is_by_main_thread: child.has_main_thread_exited() }) {
+    // Only the runner can fail the run. A panic alone does not, because a test may be expected to panic.
+    let (about, text) = match judge.verdict(Ending { code, is_by_main_thread: child.has_main_thread_exited() }) {
         Verdict::Passed => match child.leak() {
-            Some(leak) => Failed { about: LEAKED, text: format!("the test {leak}") },
+            Some(leak) => (LEAKED, format!("the test {leak}")),
             None => return call.ok(code),
         },
         // Without an operation that has succeeded the run is vacuous, so that no command counts it as a pass.
@@ -208,29 +208,9 @@ async fn run(cx: Client<Params>, _: NoArgs) {
             call.note_error(why);
             return call.fail();
         }
-        Verdict::Missing => Failed { about: "missing", text: format!("`{target}` has no test `{test}`") },
-        Verdict::Failed(about, what) => Failed { about, text: format!("the test {what}\n{excerpt}") },
+        Verdict::Missing => ("missing", format!("`{target}` has no test `{test}`")),
+        Verdict::Failed(about, what) => (about, format!("the test {what}\n{excerpt}")),
     };
     call.ok(code);
-    event::note(failed);
-}
-
-/// The note from which [`TestResult`] makes a violation.
-struct Failed {
-    /// The last part of the signature.
-    about: &'static str,
-    text: String,
-}
-
-/// Fails the run if the runner reports that the test has failed. A panic alone does not fail it, because a test may be
-/// expected to panic.
-#[derive(Default)]
-struct TestResult;
-
-impl Invariant for TestResult {
-    const NAME: &'static str = NAME;
-
-    fn subscribe(on: &mut On<Self>) {
-        on.note(|_, _, Failed { about, text }| Err(Violation::about(*about, text)));
-    }
+    report_violation(about, text);
 }

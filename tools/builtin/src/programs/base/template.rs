@@ -235,7 +235,11 @@ impl Placeholder {
             return Err(Diagnostic::error(format!("unknown placeholder `{whole_name}`")).help(help));
         }
 
-        let owner = self.owner(scope)?;
+        // A role stands for its first node.
+        let owner = match &self.owner {
+            Some(owner) => named(scope.nodes, owner)?[0],
+            None => scope.this,
+        };
         let is_listed: &dyn Fn(&&Node) -> bool = match self.word.as_str() {
             "index" => return Ok(with_port(owner.index.to_string())),
             "name" => return Ok(with_port(owner.name.clone())),
@@ -254,14 +258,6 @@ impl Placeholder {
         let items = scope.nodes.iter().filter(is_listed).map(item).collect::<Result<Vec<_>, _>>()?;
         let has_separator = each.is_some_and(|each| each.text.ends_with([' ', '\n', ';']));
         Ok(items.join(if has_separator { "" } else { "," }))
-    }
-
-    /// The node that the placeholder describes. A role stands for its first node.
-    fn owner<'a>(&self, scope: Scope<'a>) -> Result<&'a Node, Diagnostic> {
-        match &self.owner {
-            Some(owner) => Ok(named(scope.nodes, owner)?[0]),
-            None => Ok(scope.this),
-        }
     }
 
     /// The error for an unknown word. It suggests the words of nodes and, if there is no owner, the `further` ones.

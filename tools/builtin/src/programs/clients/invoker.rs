@@ -4,6 +4,7 @@
 //! model, and records the invocation and the completion in the history.
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::rc::Rc;
 
 use check::jepsen::{Model, Value};
@@ -116,7 +117,7 @@ impl<'a> Invoker<'a> {
         given.iter().map(|(word, value)| ((*word).to_owned(), (*value).to_owned())).chain([id]).collect()
     }
 
-    pub(super) fn invoke(&self, f: &'static str, key: Option<&str>, value: Value) -> Pending {
+    pub(super) fn invoke(&self, f: impl Display, key: Option<&str>, value: Value) -> Pending {
         self.log.invoke(self.process, f, key, value, self.is_final)
     }
 
@@ -268,7 +269,7 @@ impl<'a> Invoker<'a> {
             return Ok(());
         }
         let witness = Witness {
-            what: format!("{} of {key} by {}", kind.name(), node::this().name()),
+            what: format!("{kind} of {key} by {}", node::this().name()),
             server: self.session.entry().name().to_string(),
             at_ns: history::now_ns(),
         };
@@ -342,7 +343,7 @@ impl<'a> Invoker<'a> {
         if self.of_model.model == Model::ListAppend {
             return Ok(self.transaction(&[(key.to_owned(), None)]).await?.remove(0));
         }
-        let pending = self.invoke(self.of_model.read.name(), Some(key), Value::Nil);
+        let pending = self.invoke(self.of_model.read, Some(key), Value::Nil);
         let found = self.fetch(&mut self.arguments(&[("key", key)]), Position::First).await;
         pending.end(found.as_ref().map(|found| Some(found.value.clone())).map_err(Unsuccessful::cause));
         found
@@ -396,7 +397,7 @@ impl<'a> Invoker<'a> {
         values: &mut Values,
     ) -> Result<Reply, Unsuccessful> {
         let recorded = if kind == Kind::Delete { self.of_model.writes[0] } else { kind };
-        let pending = self.invoke(recorded.name(), Some(key), argument);
+        let pending = self.invoke(recorded, Some(key), argument);
         let value = values.get("value").and_then(|value| names_in(value).next()).map(str::to_owned);
         let floor = self.log.versions.borrow().floor(key);
         if let Some(value) = &value {

@@ -69,7 +69,7 @@ impl Invoker<'_> {
     /// certainly failed.
     pub(super) async fn acquire(&mut self, key: &str) -> (Option<Hold>, Result<(), Unsuccessful>) {
         let owner = self.new_value();
-        let pending = self.invoke(Kind::Acquire.name(), Some(key), text(&owner));
+        let pending = self.invoke(Kind::Acquire, Some(key), text(&owner));
         let values = self.arguments(&[("key", key), ("value", &self.padded(&owner))]);
         let log = self.log.clone();
         let mut hold = Hold { key: key.to_owned(), owner: Some(owner), is_held: false, is_settled: false, values, log };
@@ -94,7 +94,7 @@ impl Invoker<'_> {
         let other_process = Process { number: 1, ..self.process };
         let is_final = false;
         for (key, owner) in self.log.abandoned.take() {
-            let release = self.log.invoke(other_process, Kind::Release.name(), Some(&key), text(&owner), is_final);
+            let release = self.log.invoke(other_process, Kind::Release, Some(&key), text(&owner), is_final);
             release.end(Err((OpError::Unknown, "its client abandoned the lock".to_owned())));
         }
     }
@@ -111,7 +111,7 @@ impl Invoker<'_> {
         }
 
         let owner = hold.owner.take().expect("a hold is released once");
-        let pending = self.invoke(Kind::Release.name(), Some(&hold.key), text(&owner));
+        let pending = self.invoke(Kind::Release, Some(&hold.key), text(&owner));
         let is_repeatable = |it: &Unsuccessful| {
             !matches!(it.problem, Problem::Failed(_)) && (names_owner || it.outcome == OpError::Failed)
         };

@@ -5,6 +5,7 @@
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::rc::Rc;
 
 use check::jepsen::{Recorder, Value};
@@ -84,10 +85,6 @@ impl Log {
         }
     }
 
-    pub(crate) fn has_model(&self) -> bool {
-        self.settings.model().is_some()
-    }
-
     /// Returns the id of a new session. The process numbers of the history are local to a session.
     pub(crate) fn begin_session(&self) -> i64 {
         let id = self.sessions.get();
@@ -110,12 +107,12 @@ impl Log {
     pub(super) fn invoke(
         self: &Rc<Log>,
         by: Process,
-        f: &'static str,
+        f: impl Display,
         key: Option<&str>,
         value: Value,
         is_final: bool,
     ) -> Pending {
-        let mut fields = vec![("f", Value::Keyword(f.into())), ("process", Value::Int(by.number))];
+        let mut fields = vec![("f", Value::Keyword(f.to_string().into())), ("process", Value::Int(by.number))];
         if let Some(key) = key {
             fields.push(("key", Value::String(key.into())));
         }

@@ -90,7 +90,7 @@ struct Session {
 impl Session {
     /// Records an invocation or a completion. An error says what was expected.
     fn record(&mut self, line: &str) -> Result<(), String> {
-        if !self.log.has_model() {
+        if self.log.settings.model().is_none() {
             history::invoke(Printed::line(&self.log, line)).ok(Answer(None));
             return Ok(());
         }

@@ -182,7 +182,7 @@ async fn watch_each_server<'a>(client: &mut Invoker<'a>, params: &'a Params) {
 
 /// The reason why a server counts as idle.
 fn describe(Unsuccessful { kind, problem, .. }: &Unsuccessful) -> String {
-    format!("for `{}`, {problem}", kind.name())
+    format!("for `{kind}`, {problem}")
 }
 
 /// Whether a server has answered an acquire, and has not granted the lock.

@@ -77,7 +77,7 @@ impl Service {
                  `connect.unknown`",
                 times.join(", "),
                 attempt.server.name(),
-                attempt.kind.name(),
+                attempt.kind,
                 reply.why
             ));
         }

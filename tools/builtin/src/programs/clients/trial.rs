@@ -63,7 +63,7 @@ pub(crate) async fn run(params: &Params) {
         if Log::shared(params).values.borrow().has_varied() {
             help += "\nvalues have different lengths; if the server or a pattern needs one, set `value_bytes = 8`";
         }
-        let title = format!("`{}` does not work, although no fault has been injected yet", kind.name());
+        let title = format!("`{kind}` does not work, although no fault has been injected yet");
         params.refuse_setup(Diagnostic::error(title).key(kind.key()).help(format!("{problem}\n{help}")));
     }
 }
@@ -144,8 +144,7 @@ async fn read_until_seen(
         }
         if attempts == READS {
             let value = value.name().map_or_else(|| value.to_string(), str::to_owned);
-            let why =
-                format!("expected {value} after `{}` succeeded, found the reply {}", after.name(), quoted(&reply));
+            let why = format!("expected {value} after `{after}` succeeded, found the reply {}", quoted(&reply));
             return Err(wrong(kind, why));
         }
         if attempts > 0 {

@@ -23,16 +23,6 @@ pub(crate) struct Use<'a> {
     pub field: Option<&'a str>,
 }
 
-impl<'a> Use<'a> {
-    fn of_event(key: &'static str, event: &'a str) -> Use<'a> {
-        Use { key, event, field: None }
-    }
-
-    fn of_field(key: &'static str, event: &'a str, field: &'a str) -> Use<'a> {
-        Use { key, event, field: Some(field) }
-    }
-}
-
 /// A fault target that selects the nodes that have printed an event and have not crashed since.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -58,12 +48,12 @@ impl Candidates {
 
 impl Selector {
     pub(crate) fn uses(&self) -> Vec<Use<'_>> {
-        let mut all = vec![Use::of_event("event", &self.event)];
+        let mut all = vec![Use { key: "event", event: &self.event, field: None }];
         if let Some(field) = &self.highest {
-            all.push(Use::of_field("highest", &self.event, field));
+            all.push(Use { key: "highest", event: &self.event, field: Some(field) });
         }
         if let Some(until) = &self.until {
-            all.push(Use::of_event("until", until));
+            all.push(Use { key: "until", event: until, field: None });
         }
         all
     }
@@ -130,7 +120,7 @@ pub(crate) struct Seen {
 
 impl Invariant {
     pub(crate) fn uses(&self) -> Vec<Use<'_>> {
-        let mut all = vec![Use::of_event("event", &self.event)];
+        let mut all = vec![Use { key: "event", event: &self.event, field: None }];
         let fields = [
             ("one_node_per", &self.one_node_per),
             ("same", &self.same),
@@ -139,7 +129,7 @@ impl Invariant {
         ];
         for (key, field) in fields {
             if let Some(field) = field {
-                all.push(Use::of_field(key, &self.event, field));
+                all.push(Use { key, event: &self.event, field: Some(field) });
             }
         }
         all

@@ -1,6 +1,7 @@
 //! The table `operations`: the requests for each operation of a model.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use check::jepsen::Model;
 use schemars::JsonSchema;
@@ -59,32 +60,17 @@ const MODELS: [ModelOperations; 7] = {
     ]
 };
 
-impl Kind {
-    /// Its key in the scenario, and its function in the history.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Kind::Read => "read",
-            Kind::Write => "write",
-            Kind::Cas => "cas",
-            Kind::Delete => "delete",
-            Kind::Get => "get",
-            Kind::Put => "put",
-            Kind::Append => "append",
-            Kind::Add => "add",
-            Kind::Enqueue => "enqueue",
-            Kind::Dequeue => "dequeue",
-            Kind::Acquire => "acquire",
-            Kind::Release => "release",
-            Kind::Begin => "begin",
-            Kind::Commit => "commit",
-            Kind::Rollback => "rollback",
-            Kind::Watch => "watch",
-        }
+/// Writes the name that the operation has in a scenario and in a history.
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
     }
+}
 
+impl Kind {
     /// The full key of its requests in `[system]`, for errors.
     pub(crate) fn key(self) -> String {
-        format!("{TABLE}.{}", self.name())
+        format!("{TABLE}.{self}")
     }
 
     fn place(self) -> Place {
@@ -122,7 +108,8 @@ impl ModelOperations {
     }
 
     fn describe(&self) -> String {
-        format!("{} has {}", self.model.names()[0], self.kinds().map(Kind::name).collect::<Vec<_>>().join(", "))
+        let kinds: Vec<String> = self.kinds().map(|kind| kind.to_string()).collect();
+        format!("{} has {}", self.model.names()[0], kinds.join(", "))
     }
 }
 
@@ -220,7 +207,7 @@ impl Operations {
         };
         let name = of_model.model.names()[0];
         if let Some(kind) = self.0.keys().find(|kind| of_model.kinds().all(|known| known != **kind)) {
-            let title = format!("the model {name} has no operation `{}`", kind.name());
+            let title = format!("the model {name} has no operation `{kind}`");
             return Err(Diagnostic::error(title).key(kind.key()).help(help));
         }
 
@@ -235,7 +222,7 @@ impl Operations {
         } else {
             return Ok(of_model);
         };
-        let title = format!("expected the operation `{}`, found none", missing.name());
+        let title = format!("expected the operation `{missing}`, found none");
         Err(Diagnostic::error(title).key(TABLE).help(of_model.describe()))
     }
 

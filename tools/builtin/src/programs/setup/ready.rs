@@ -7,7 +7,7 @@ use seedbed::time;
 
 use super::{MORE_TIME, init};
 use crate::programs::base::template::{CLIENT, Node};
-use crate::programs::config::params::Params;
+use crate::programs::config::params::{Params, Start};
 use crate::programs::config::role::Ready;
 use crate::programs::wire::stream::get_accepted;
 
@@ -34,27 +34,22 @@ pub(super) async fn wait(params: &Params) -> bool {
 
 /// Checks once whether a server is ready. An error says why not, as a predicate that follows the name of the node.
 async fn check(params: &Params, node: &Node) -> Result<(), String> {
-    check_ready(params, node).await?;
-    let has_run_steps = params.starts.borrow().get(&node.id).is_some_and(|start| start.has_run_steps);
-    if params.roles[&node.role].after_start.is_empty() || has_run_steps {
-        Ok(())
-    } else {
-        Err("has not completed its `after_start`".to_owned())
-    }
-}
-
-async fn check_ready(params: &Params, node: &Node) -> Result<(), String> {
     let role = &params.roles[&node.role];
     if role.needs_preparation() && !init::is_prepared(node.id) {
         return Err("is still preparing its disk".to_owned());
     }
+    let has = |flag: fn(&Start) -> bool| params.starts.borrow().get(&node.id).is_some_and(flag);
     match &role.ready {
-        Some(Ready::Line(pattern)) if !params.starts.borrow().get(&node.id).is_some_and(|start| start.is_ready) => {
-            Err(format!("has printed no line that matches `{}`", pattern.0))
+        Some(Ready::Line(pattern)) if !has(|start| start.is_ready) => {
+            return Err(format!("has printed no line that matches `{}`", pattern.0));
         }
         Some(Ready::Port(port)) => get_accepted(node.id, *port, Duration::from_secs(1)).await.map_err(|why| {
             format!("has accepted no connection on port {port}: {why}\n  list a loopback port in `publish`")
-        }),
-        _ => Ok(()),
+        })?,
+        _ => {}
     }
+    if !role.after_start.is_empty() && !has(|start| start.has_run_steps) {
+        return Err("has not completed its `after_start`".to_owned());
+    }
+    Ok(())
 }
