@@ -1,11 +1,12 @@
 //! Replaces files atomically, and reads inputs that may be endless streams. Output files that the user has named are
 //! written through [`super::output`], which also protects existing files.
 
-use std::fs::File;
+use std::fs::{File, Permissions};
 use std::io::{self, ErrorKind, Read, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use tempfile::NamedTempFile;
+use tempfile::{Builder, NamedTempFile};
 
 /// The most that is read from a pipe or a device, which may never end. It suffices for a million operations.
 const MAX_STREAM_MIB: u64 = 256;
@@ -60,10 +61,13 @@ pub(crate) fn directory(file: &Path) -> &Path {
 
 /// Creates a temporary file in a directory. The file is deleted when the value is dropped.
 pub(super) fn temporary_in(directory: &Path) -> io::Result<NamedTempFile> {
-    let mut builder = tempfile::Builder::new();
-    builder.prefix(".dst-").suffix(".tmp");
-    // A temporary file is private by default, but the result needs ordinary permissions.
-    #[cfg(unix)]
-    builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o666));
-    builder.tempfile_in(directory)
+    temporary(0o666).tempfile_in(directory)
+}
+
+/// A builder of temporary files and directories. They are private by default, but what is renamed into place needs
+/// ordinary permissions: `mode`, less the umask.
+pub(crate) fn temporary(mode: u32) -> Builder<'static, 'static> {
+    let mut builder = Builder::new();
+    builder.prefix(".dst-").suffix(".tmp").permissions(Permissions::from_mode(mode));
+    builder
 }

@@ -86,9 +86,8 @@ pub(crate) fn run(args: &ShrinkArgs, registry: &Registry<'_>, console: &Console,
     let written = destination.map(|file| file.write(output.scenario(Some(file.path())))).transpose();
     let written_file = if written.is_ok() { args.output.as_deref() } else { None };
     match written_file {
-        Some(file) if args.json => console.json(&output.json(Some(file)))?,
-        Some(file) => console.print(&output.summary(Some(file)))?,
-        None if args.json => console.json(&output.json(None))?,
+        _ if args.json => console.json(&output.json(written_file))?,
+        Some(_) => console.print(&output.summary(written_file))?,
         None => {
             console.print_verbatim(&output.scenario(None))?;
             console.say(&output.summary(None));

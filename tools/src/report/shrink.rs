@@ -108,10 +108,7 @@ impl Output<'_> {
             text += &format!("the scenario may not be minimal: {why}\n");
         }
         text.extend(self.notes().iter().map(|note| format!("{note}\n")));
-        match file {
-            Some(_) => text + &format!("{}\n", self.replay(file)),
-            None => text,
-        }
+        if file.is_some() { text + &self.replay(file) + "\n" } else { text }
     }
 
     /// The summary and the scenario as JSON.

@@ -34,7 +34,6 @@ impl RequestOrReply<'_> {
 
 /// The records of an operation's client, from the invocation to the completion.
 pub(super) fn during<'a>(run: &'a Recording, line: &'a Line) -> impl Iterator<Item = (usize, &'a Record)> {
-    let is_invocation = |record: &Record| matches!(record.payload, Payload::Invocation { .. });
     let first = run.records.partition_point(|record| record.at_ns < line.invoked_ns);
     let records = run.records.iter().enumerate().skip(first);
     let in_time = records.take_while(|(_, record)| line.ended_ns.is_none_or(|ended| record.at_ns <= ended));
@@ -149,4 +148,9 @@ pub(super) fn excerpt(message: &Message) -> Option<&str> {
         (_, Data::Verbatim(text)) => Some(text),
         _ => None,
     }
+}
+
+/// Whether a record is the start of an operation.
+pub(super) fn is_invocation(record: &Record) -> bool {
+    matches!(record.payload, Payload::Invocation { .. })
 }

@@ -29,7 +29,7 @@ pub(super) fn of(facts: &Facts<'_>, group: &Group, precision: Precision) -> Sent
     let record = &facts.run.records[event];
     let op =
         facts.cited.iter().copied().find(|&op| record.kind == Kind::Op && operations::ends(facts, op).contains(&event));
-    let damage = facts.damage.as_ref().filter(|damage| op == Some(damage.nearest) && !is_invocation(record));
+    let damage = facts.damage.as_ref().filter(|damage| op == Some(damage.nearest) && !exchange::is_invocation(record));
     let missed = damage.map(|damage| format!("; this is the {} write", damage.fate()));
     let is_loss = missed.is_some() || record.kind == Kind::Drop || matches!(record.payload, Payload::Unsynced(_));
     let of_op = op.map(|op| operation(facts, op, record) + &missed.unwrap_or_default());
@@ -84,16 +84,12 @@ fn described(facts: &Facts<'_>, event: usize, precision: Precision) -> String {
     }
 }
 
-fn is_invocation(record: &Record) -> bool {
-    matches!(record.payload, Payload::Invocation { .. })
-}
-
 /// The invocation or the completion of an operation.
 fn operation(facts: &Facts<'_>, op: usize, record: &Record) -> String {
     let line = &facts.history[op];
     let client = &line.node;
     let input = clipped(&line.input);
-    if is_invocation(record) {
+    if exchange::is_invocation(record) {
         let mut steps = facts.failure.linearization().into_iter().flat_map(|details| &details.operations);
         let is_blamed =
             steps.any(|it| it.place.is_none() && (it.process, it.invoked_ns) == (line.process, line.invoked_ns));

@@ -45,12 +45,7 @@ pub(super) fn version_of(place: &Path) -> Option<Version> {
 
 /// Creates a temporary directory in `out`, from which a rename can move it into place. It is deleted when dropped.
 pub(super) fn beside(out: &Path) -> io::Result<TempDir> {
-    let mut builder = tempfile::Builder::new();
-    builder.prefix(".dst-").suffix(".tmp");
-    // A temporary directory is private by default, but the result needs ordinary permissions.
-    #[cfg(unix)]
-    builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o777));
-    builder.tempdir_in(out)
+    files::temporary(0o777).tempdir_in(out)
 }
 
 /// Makes `new` the bundle at `place`, with the user's files of the bundle that was there.
