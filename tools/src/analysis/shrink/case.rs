@@ -151,13 +151,6 @@ impl Case {
         Case { seed, ..self.clone() }
     }
 
-    /// A copy of the case without one of its faults.
-    pub(crate) fn without_fault(&self, index: usize) -> Case {
-        let mut case = self.clone();
-        case.file.faults.remove(index);
-        case
-    }
-
     /// A copy of the case, with other settings in one table.
     pub(crate) fn with_section(&self, section: Section, settings: Table) -> Case {
         let mut case = self.clone();

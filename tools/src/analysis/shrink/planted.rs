@@ -7,6 +7,7 @@ use std::ops::ControlFlow;
 use anyhow::{Context, Result};
 use seedbed::{Failure, Scenario};
 
+use super::values::without_each;
 use crate::analysis::failing::FailingRun;
 use crate::exec::batch::Batch;
 use crate::exec::subject::Subject;
@@ -63,12 +64,11 @@ pub(crate) fn needed<'a>(subject: &Subject<'a>, failing: &FailingRun, batch: &Ba
     planted.dedup();
     while !planted.is_empty() {
         // Each round tries every bug alone, and all bugs but one. With two bugs, these are the same sets.
-        let without = |index| [&planted[..index], &planted[index + 1..]].concat();
         let mut fewer: Vec<Vec<String>> = Vec::new();
         if planted.len() > 2 {
             fewer.extend(planted.iter().map(|bug| vec![bug.clone()]));
         }
-        fewer.extend((0..planted.len()).map(without));
+        fewer.extend(without_each(&planted));
 
         let nearest =
             failures(fewer.clone(), 1)?.into_iter().min_by_key(|(index, it)| distance(it, fewer[*index].len()));

@@ -193,7 +193,7 @@ impl Search<'_> {
     }
 
     /// Repeats the passes until a whole round has changed nothing. Returns whether anything has changed.
-    fn reduce(&mut self, passes: &[Box<dyn Pass>]) -> Result<bool> {
+    fn reduce(&mut self, passes: &[Pass]) -> Result<bool> {
         let first = self.case.clone();
         loop {
             let before = self.case.clone();
@@ -205,12 +205,12 @@ impl Search<'_> {
     }
 
     /// Applies each pass once.
-    fn round(&mut self, passes: &[Box<dyn Pass>]) -> Result<()> {
+    fn round(&mut self, passes: &[Pass]) -> Result<()> {
         for pass in passes {
             let mut from = 0;
             loop {
                 let context = Context { entry: self.judge.entry, report: &self.report };
-                let proposed = pass.propose(&self.case, &context);
+                let proposed = pass(&self.case, &context);
                 let rest = proposed.get(from..).unwrap_or_default();
                 let Some((taken, report)) = self.judge.first(rest)? else { break };
                 self.take(rest[taken].clone(), report);

@@ -14,7 +14,7 @@ use toml::Value;
 use super::case::Case;
 use super::judge::Judge;
 use super::passes::nodes;
-use super::values::rename;
+use super::values::{rename, without_each};
 
 /// The number of seeds over which a failure rate is measured.
 pub(crate) const SEEDS: u64 = 20;
@@ -45,8 +45,8 @@ pub(crate) struct Necessity {
 ///
 /// If the runs cannot be made.
 pub(crate) fn necessity(judge: &mut Judge<'_>, case: &Case) -> Result<Necessity> {
-    let without = |index| case.without_fault(index);
-    let cases: Vec<Case> = std::iter::once(case.clone()).chain((0..case.file.faults.len()).map(without)).collect();
+    let without = without_each(&case.file.faults).map(|faults| case.with(|file| file.faults = faults));
+    let cases: Vec<Case> = std::iter::once(case.clone()).chain(without).collect();
     let mut rates = judge.rates(&cases, SEEDS)?;
     let with = rates.remove(0);
     Ok(Necessity { with, without: rates })

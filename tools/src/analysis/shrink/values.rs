@@ -33,6 +33,11 @@ pub(super) fn edited(value: &Value, edit: &dyn Fn(&Value) -> Vec<Value>) -> Vec<
     all
 }
 
+/// Returns the copies of a list that lack one item, beginning with the one that lacks the first.
+pub(super) fn without_each<T: Clone>(items: &[T]) -> impl DoubleEndedIterator<Item = Vec<T>> {
+    (0..items.len()).map(|index| [&items[..index], &items[index + 1..]].concat())
+}
+
 /// Replaces the name of a node everywhere in `value`.
 pub(super) fn rename(value: &mut Value, name: &str, by: &str) {
     match value {
@@ -55,21 +60,14 @@ pub(super) fn unwrap_singletons(value: &mut Value) {
 
 /// Removes default values, also from nested tables such as `raft`.
 pub(super) fn drop_defaults(table: &mut Table, defaults: &Table) {
-    let keys: Vec<String> = table.keys().cloned().collect();
-    for key in keys {
-        let Some(default) = defaults.get(&key) else { continue };
-        if table[&key] == *default {
-            table.remove(&key);
-        } else if let (Some(Value::Table(inner)), Value::Table(default)) = (table.get_mut(&key), default)
-            && !default.is_empty()
-            && inner.keys().all(|key| default.contains_key(key))
-        {
+    table.retain(|key, value| match (value, defaults.get(key)) {
+        (value, Some(default)) if value == default => false,
+        (Value::Table(inner), Some(Value::Table(default))) if inner.keys().all(|key| default.contains_key(key)) => {
             drop_defaults(inner, default);
-            if inner.is_empty() {
-                table.remove(&key);
-            }
+            !inner.is_empty()
         }
-    }
+        _ => true,
+    });
 }
 
 /// Applies an edit of TOML values to a typed part of a scenario. `None` if the edit gives up, or its result is invalid.

@@ -8,7 +8,7 @@
 use seedbed::Time;
 use seedbed::scenario::FaultEntry;
 
-use super::{Context, Pass};
+use super::Context;
 use crate::analysis::shrink::case::Case;
 
 /// The maximum number of faults in a candidate. A case with no more than these is left to the other passes.
@@ -21,29 +21,25 @@ const SEEDS: usize = 24;
 const EARLY_NS: u64 = 500_000_000;
 
 /// Keeps only the last faults, and tries each such case with many seeds.
-pub(crate) struct Afresh;
-
-impl Pass for Afresh {
-    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        if case.file.faults.len() <= FEW {
-            return Vec::new();
-        }
-        let mut lists: Vec<Vec<FaultEntry>> = Vec::new();
-        for list in suspects(&case.file.faults).into_iter().flat_map(variants) {
-            if !lists.contains(&list) {
-                lists.push(list);
-            }
-        }
-        // The lists take turns, so that one that cannot fail does not use up the runs of the others.
-        let mut all = Vec::new();
-        for round in 0..SEEDS {
-            let seed = case.seed.wrapping_add(round as u64);
-            for faults in lists.iter().filter(|faults| round.is_multiple_of(faults.len())) {
-                all.push(Case { seed, ..case.with(|file| file.faults = faults.clone()) });
-            }
-        }
-        all
+pub(super) fn afresh(case: &Case, _: &Context<'_>) -> Vec<Case> {
+    if case.file.faults.len() <= FEW {
+        return Vec::new();
     }
+    let mut lists: Vec<Vec<FaultEntry>> = Vec::new();
+    for list in suspects(&case.file.faults).into_iter().flat_map(variants) {
+        if !lists.contains(&list) {
+            lists.push(list);
+        }
+    }
+    // The lists take turns, so that one that cannot fail does not use up the runs of the others.
+    let mut all = Vec::new();
+    for round in 0..SEEDS {
+        let seed = case.seed.wrapping_add(round as u64);
+        for faults in lists.iter().filter(|faults| round.is_multiple_of(faults.len())) {
+            all.push(Case { seed, ..case.with(|file| file.faults = faults.clone()) });
+        }
+    }
+    all
 }
 
 /// The likely causes: the faults just before the failure, and the last fault of each kind, since damage may lie

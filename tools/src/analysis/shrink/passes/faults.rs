@@ -6,71 +6,50 @@
 
 use toml::Value;
 
-use super::{Context, Pass};
+use super::{Context, Pass, halvings};
 use crate::analysis::shrink::case::Case;
+use crate::analysis::shrink::values::without_each;
 
 /// The size of the largest chunk, in faults.
 const MAX_CHUNK: usize = 256;
 
 /// Removes all faults, then chunks of halving size, down to single faults.
-pub(crate) fn passes() -> impl Iterator<Item = Box<dyn Pass>> {
-    let sizes = std::iter::successors(Some(MAX_CHUNK), |size| (*size > 1).then_some(size / 2));
-    std::iter::once(usize::MAX).chain(sizes).map(|size| Box::new(Chunks { size }) as Box<dyn Pass>)
+pub(super) fn passes() -> impl Iterator<Item = Pass> {
+    std::iter::once(usize::MAX).chain(halvings(MAX_CHUNK)).map(chunks)
 }
 
-/// Removes chunks of consecutive faults.
-pub(crate) struct Chunks {
-    /// The number of faults in a chunk, or `usize::MAX` for all of them.
-    pub size: usize,
-}
-
-impl Pass for Chunks {
-    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
+/// Removes chunks of `size` consecutive faults, or all faults if `size` is `usize::MAX`.
+pub(super) fn chunks(size: usize) -> Pass {
+    Box::new(move |case, _| {
         let count = case.file.faults.len();
-        if self.size > count && self.size < usize::MAX {
+        if size > count && size < usize::MAX {
             return Vec::new();
         }
-        let starts = (0..count).step_by(self.size.min(count.max(1)));
+        let starts = (0..count).step_by(size.min(count.max(1)));
         let without = |from: usize| {
             let mut case = case.clone();
-            case.file.faults.drain(from..from.saturating_add(self.size).min(count));
+            case.file.faults.drain(from..from.saturating_add(size).min(count));
             case
         };
         // Late chunks come first, because faults after the failure are never needed.
         starts.rev().map(without).collect()
-    }
+    })
 }
 
-/// Tries the candidates of another pass with other seeds, since a fault may be needed only by chance.
-pub(crate) struct OtherSeeds<P> {
-    /// The pass that proposes the candidates.
-    pub pass: P,
-    /// The number of seeds per candidate.
-    pub seeds: u64,
-}
-
-impl<P: Pass> Pass for OtherSeeds<P> {
-    fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
-        let with = |case: Case| (1..=self.seeds).map(move |n| case.with_seed(case.seed.wrapping_add(n)));
-        self.pass.propose(case, context).into_iter().flat_map(with).collect()
-    }
+/// Tries each candidate of another pass with this many other seeds, since a fault may be needed only by chance.
+pub(super) fn other_seeds(pass: Pass, seeds: u64) -> Pass {
+    Box::new(move |case, context| {
+        let with = |case: Case| (1..=seeds).map(move |n| case.with_seed(case.seed.wrapping_add(n)));
+        pass(case, context).into_iter().flat_map(with).collect()
+    })
 }
 
 /// Leaves out single nodes of a fault that hits several.
-pub(crate) struct Targets;
-
-impl Pass for Targets {
-    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        case.with_faults(&|value| match value {
-            Value::Array(names) if names.len() > 1 && names.iter().all(Value::is_str) => {
-                let without = |index| {
-                    let mut names = names.clone();
-                    names.remove(index);
-                    Value::Array(names)
-                };
-                (0..names.len()).map(without).collect()
-            }
-            _ => Vec::new(),
-        })
-    }
+pub(super) fn targets(case: &Case, _: &Context<'_>) -> Vec<Case> {
+    case.with_faults(&|value| match value {
+        Value::Array(names) if names.len() > 1 && names.iter().all(Value::is_str) => {
+            without_each(names).map(Value::Array).collect()
+        }
+        _ => Vec::new(),
+    })
 }

@@ -33,63 +33,59 @@ pub(crate) struct Context<'a> {
     pub report: &'a Report,
 }
 
-/// A way to make a case simpler.
-pub(crate) trait Pass {
-    /// Simpler cases, in the order to try. After accepting candidate n, the search asks again and continues at index n,
-    /// since the earlier candidates were rejected.
-    fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case>;
+/// A way to make a case simpler. It proposes simpler cases, in the order to try. After accepting candidate n, the
+/// search asks again and continues at index n, since the earlier candidates were rejected.
+pub(crate) type Pass = Box<dyn Fn(&Case, &Context<'_>) -> Vec<Case>>;
+
+/// The sizes of chunks, from `largest` down to 1.
+fn halvings(largest: usize) -> impl Iterator<Item = usize> {
+    std::iter::successors(Some(largest), |size| (*size > 1).then_some(size / 2))
 }
 
 /// The passes that come first. The later passes fit the case ever more closely to its seed, so that other seeds would
 /// no longer fail.
-pub(crate) fn opening() -> Vec<Box<dyn Pass>> {
-    let mut all: Vec<Box<dyn Pass>> = vec![Box::new(planted::Planted), Box::new(work::Truncation)];
+pub(crate) fn opening() -> Vec<Pass> {
+    let mut all: Vec<Pass> = vec![Box::new(planted::switch_off), Box::new(work::truncation)];
     all.extend(faults::passes());
-    all.push(Box::new(afresh::Afresh));
+    all.push(Box::new(afresh::afresh));
     all
 }
 
 /// Passes that change the seed. They run when the current seed allows no further reduction.
-pub(crate) fn with_other_seeds() -> Vec<Box<dyn Pass>> {
+pub(crate) fn with_other_seeds() -> Vec<Pass> {
     vec![
-        Box::new(faults::OtherSeeds { pass: planted::Planted, seeds: 8 }),
-        Box::new(faults::OtherSeeds { pass: faults::Chunks { size: usize::MAX }, seeds: 8 }),
-        Box::new(faults::OtherSeeds { pass: faults::Chunks { size: 1 }, seeds: 4 }),
-        Box::new(faults::OtherSeeds { pass: nodes::Nodes, seeds: 2 }),
+        faults::other_seeds(Box::new(planted::switch_off), 8),
+        faults::other_seeds(faults::chunks(usize::MAX), 8),
+        faults::other_seeds(faults::chunks(1), 4),
+        faults::other_seeds(Box::new(nodes::fewer), 2),
     ]
 }
 
 /// The passes that remove one fault, node or preemption. A case that they cannot reduce is 1-minimal.
-pub(crate) fn single_removals() -> Vec<Box<dyn Pass>> {
-    vec![
-        Box::new(faults::Chunks { size: 1 }),
-        Box::new(nodes::Nodes),
-        Box::new(nodes::Renumber),
-        Box::new(preemptions::Chunks { size: 1 }),
-    ]
+pub(crate) fn single_removals() -> Vec<Pass> {
+    vec![faults::chunks(1), Box::new(nodes::fewer), Box::new(nodes::renumber), preemptions::chunks(1)]
 }
 
 /// The passes that remove something, the most effective first.
-pub(crate) fn structural() -> Vec<Box<dyn Pass>> {
-    let mut all: Vec<Box<dyn Pass>> = Vec::new();
-    all.push(Box::new(planted::Planted));
+pub(crate) fn structural() -> Vec<Pass> {
+    let mut all: Vec<Pass> = vec![Box::new(planted::switch_off)];
     all.extend(faults::passes());
-    all.push(Box::new(nodes::Nodes));
-    all.push(Box::new(nodes::Renumber));
-    all.push(Box::new(work::Workloads));
-    all.push(Box::new(work::Operations));
-    all.push(Box::new(work::MainPhase));
-    all.push(Box::new(faults::Targets));
-    all.push(Box::new(settings::Settings));
-    all.push(Box::new(settings::NoJitter));
+    all.push(Box::new(nodes::fewer));
+    all.push(Box::new(nodes::renumber));
+    all.push(Box::new(work::workloads));
+    all.push(Box::new(work::fewer_operations));
+    all.push(Box::new(work::main_phase));
+    all.push(Box::new(faults::targets));
+    all.push(Box::new(settings::reset));
+    all.push(Box::new(settings::no_jitter));
     all
 }
 
 /// The structural passes, then the passes that round and shorten the remaining values.
-pub(crate) fn all() -> Vec<Box<dyn Pass>> {
+pub(crate) fn all() -> Vec<Pass> {
     let mut all = structural();
-    all.push(Box::new(times::Round));
-    all.push(Box::new(times::Durations));
-    all.push(Box::new(times::Numbers));
+    all.push(Box::new(times::round));
+    all.push(Box::new(times::durations));
+    all.push(Box::new(times::numbers));
     all
 }

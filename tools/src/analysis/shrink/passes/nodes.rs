@@ -6,42 +6,33 @@ use seedbed::scenario::{FaultEntry, WorkloadEntry};
 use seedbed::system::NodeSpec;
 use toml::{Table, Value};
 
-use super::{Context, Pass};
+use super::Context;
 use crate::analysis::shrink::case::{Case, Section};
 use crate::analysis::shrink::values::{edit_as_value, rename, unwrap_singletons};
 use crate::catalog::registry::Entry;
 
 /// Lowers each parameter that counts nodes. This removes the nodes with the highest numbers.
-pub(crate) struct Nodes;
-
-impl Pass for Nodes {
-    fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
-        let remove = |(smaller, gone): (Case, Vec<NodeSpec>)| {
-            without(&smaller, &gone.into_iter().map(|node| node.name).collect())
-        };
-        smaller_clusters(case, context.entry).into_iter().map(remove).collect()
-    }
+pub(super) fn fewer(case: &Case, context: &Context<'_>) -> Vec<Case> {
+    let remove =
+        |(smaller, gone): (Case, Vec<NodeSpec>)| without(&smaller, &gone.into_iter().map(|node| node.name).collect());
+    smaller_clusters(case, context.entry).into_iter().map(remove).collect()
 }
 
 /// Removes a node other than the last of its role. The last node takes the number of the removed one, and keeps its own
 /// faults.
-pub(crate) struct Renumber;
-
-impl Pass for Renumber {
-    fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
-        let mut all = Vec::new();
-        for (smaller, gone) in smaller_clusters(case, context.entry) {
-            let [last] = &gone[..] else { continue };
-            for node in of(&smaller, context.entry).into_iter().flatten().filter(|node| node.role == last.role) {
-                let case = without(&smaller, &BTreeSet::from([node.name.clone()]));
-                all.push(edit_targets(&case, &|mut value| {
-                    rename(&mut value, &last.name, &node.name);
-                    Some(value)
-                }));
-            }
+pub(super) fn renumber(case: &Case, context: &Context<'_>) -> Vec<Case> {
+    let mut all = Vec::new();
+    for (smaller, gone) in smaller_clusters(case, context.entry) {
+        let [last] = &gone[..] else { continue };
+        for node in of(&smaller, context.entry).into_iter().flatten().filter(|node| node.role == last.role) {
+            let case = without(&smaller, &BTreeSet::from([node.name.clone()]));
+            all.push(edit_targets(&case, &|mut value| {
+                rename(&mut value, &last.name, &node.name);
+                Some(value)
+            }));
         }
-        all
     }
+    all
 }
 
 /// The variants of the case with one lower parameter and fewer nodes, each with the removed nodes.

@@ -1,21 +1,13 @@
 //! The pass that switches off planted bugs.
 
-use super::{Context, Pass};
+use super::Context;
 use crate::analysis::shrink::case::Case;
+use crate::analysis::shrink::values::without_each;
 
 /// Switches off single planted bugs. A run that needs several usually needs all but one for its timing alone.
-pub(crate) struct Planted;
-
-impl Pass for Planted {
-    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        if case.planted.len() < 2 {
-            return Vec::new();
-        }
-        let without = |index| {
-            let mut case = case.clone();
-            case.planted.remove(index);
-            case
-        };
-        (0..case.planted.len()).map(without).collect()
+pub(super) fn switch_off(case: &Case, _: &Context<'_>) -> Vec<Case> {
+    if case.planted.len() < 2 {
+        return Vec::new();
     }
+    without_each(&case.planted).map(|planted| Case { planted, ..case.clone() }).collect()
 }

@@ -2,44 +2,40 @@
 
 use toml::{Table, Value};
 
-use super::{Context, Pass, nodes};
+use super::{Context, nodes};
 use crate::analysis::shrink::case::{Case, Section};
 use crate::catalog::programs;
 
 /// Resets settings to their defaults: whole tables first, then single keys.
-pub(crate) struct Settings;
-
-impl Pass for Settings {
-    fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
-        let is_builtin = programs::SYSTEMS.contains(&context.entry.description.name.as_str());
-        let mut all = Vec::new();
-        for section in Section::ALL {
-            // Without one of its arguments a program is another system, which may fail for another reason.
-            if !(section == Section::System && is_builtin) {
-                let tables = simpler_tables(section, case.section(section));
-                all.extend(tables.into_iter().map(|table| case.with_section(section, table)));
-            }
+pub(super) fn reset(case: &Case, context: &Context<'_>) -> Vec<Case> {
+    let is_builtin = programs::SYSTEMS.contains(&context.entry.description.name.as_str());
+    let mut all = Vec::new();
+    for section in Section::ALL {
+        // Without one of its arguments a program is another system, which may fail for another reason.
+        if !(section == Section::System && is_builtin) {
+            let tables = simpler_tables(section, case.section(section));
+            all.extend(tables.into_iter().map(|table| case.with_section(section, table)));
         }
-
-        // A default must not bring back more nodes.
-        let nodes = |case: &Case| nodes::of(case, context.entry).map_or(usize::MAX, |nodes| nodes.len());
-        let before = nodes(case);
-        all.retain(|simpler| nodes(simpler) <= before);
-
-        for (index, workload) in case.file.workloads.iter().enumerate() {
-            if workload.restart {
-                all.push(case.with(|file| file.workloads[index].restart = false));
-            }
-            if workload.on.is_some() {
-                all.push(case.with(|file| file.workloads[index].on = None));
-            }
-            // Another pass sets `ops`.
-            for key in workload.args.keys().filter(|key| *key != "ops") {
-                all.push(case.with(|file| file.workloads[index].args = without(&workload.args, key)));
-            }
-        }
-        all
     }
+
+    // A default must not bring back more nodes.
+    let nodes = |case: &Case| nodes::of(case, context.entry).map_or(usize::MAX, |nodes| nodes.len());
+    let before = nodes(case);
+    all.retain(|simpler| nodes(simpler) <= before);
+
+    for (index, workload) in case.file.workloads.iter().enumerate() {
+        if workload.restart {
+            all.push(case.with(|file| file.workloads[index].restart = false));
+        }
+        if workload.on.is_some() {
+            all.push(case.with(|file| file.workloads[index].on = None));
+        }
+        // Another pass sets `ops`.
+        for key in workload.args.keys().filter(|key| *key != "ops") {
+            all.push(case.with(|file| file.workloads[index].args = without(&workload.args, key)));
+        }
+    }
+    all
 }
 
 /// The variants of a table: first the one with only its pinned settings, and then those that lack one setting. In
@@ -86,22 +82,18 @@ fn is_pinned(section: Section, key: &str, value: &Value) -> bool {
 }
 
 /// Removes randomness from the latency and the schedule.
-pub(crate) struct NoJitter;
-
-impl Pass for NoJitter {
-    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        let settings = [
-            (Section::Network, "latency", Value::Table(toml::toml! { constant = "1ms" })),
-            (Section::Run, "schedule", Value::from("fifo")),
-        ];
-        let mut all = Vec::new();
-        for (section, key, value) in settings {
-            let mut table = case.section(section).clone();
-            let previous = table.insert(key.to_owned(), value);
-            if previous.is_none_or(|previous| !is_pinned(section, key, &previous)) {
-                all.push(case.with_section(section, table));
-            }
+pub(super) fn no_jitter(case: &Case, _: &Context<'_>) -> Vec<Case> {
+    let settings = [
+        (Section::Network, "latency", Value::Table(toml::toml! { constant = "1ms" })),
+        (Section::Run, "schedule", Value::from("fifo")),
+    ];
+    let mut all = Vec::new();
+    for (section, key, value) in settings {
+        let mut table = case.section(section).clone();
+        let previous = table.insert(key.to_owned(), value);
+        if previous.is_none_or(|previous| !is_pinned(section, key, &previous)) {
+            all.push(case.with_section(section, table));
         }
-        all
     }
+    all
 }

@@ -4,7 +4,7 @@ use seedbed::Time;
 use seedbed::scenario::{Every, FaultEntry, When};
 use toml::Value;
 
-use super::{Context, Pass};
+use super::Context;
 use crate::analysis::shrink::case::{Case, Section};
 use crate::analysis::shrink::values::edited;
 
@@ -54,55 +54,47 @@ impl Key {
 
 /// Rounds the times of the faults, first all at once and then each alone. It also tries each fault without `for`, so
 /// that the fault lasts until the heal.
-pub(crate) struct Round;
-
-impl Pass for Round {
-    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        let mut all = Vec::new();
-        for unit in UNITS {
-            let mut whole = case.clone();
-            for fault in &mut whole.file.faults {
-                for key in Key::ALL {
-                    if let Some(ns) = key.rounded(fault, unit) {
-                        key.set(fault, ns);
-                    }
-                }
-            }
-            if whole != *case {
-                all.push(whole);
-            }
-        }
-        for (index, fault) in case.file.faults.iter().enumerate() {
-            if fault.lasts.is_some() {
-                all.push(case.with(|file| file.faults[index].lasts = None));
-            }
+pub(super) fn round(case: &Case, _: &Context<'_>) -> Vec<Case> {
+    let mut all = Vec::new();
+    for unit in UNITS {
+        let mut whole = case.clone();
+        for fault in &mut whole.file.faults {
             for key in Key::ALL {
-                for ns in UNITS.into_iter().filter_map(|unit| key.rounded(fault, unit)) {
-                    all.push(case.with(|file| key.set(&mut file.faults[index], ns)));
+                if let Some(ns) = key.rounded(fault, unit) {
+                    key.set(fault, ns);
                 }
             }
         }
-        all
+        if whole != *case {
+            all.push(whole);
+        }
     }
+    for (index, fault) in case.file.faults.iter().enumerate() {
+        if fault.lasts.is_some() {
+            all.push(case.with(|file| file.faults[index].lasts = None));
+        }
+        for key in Key::ALL {
+            for ns in UNITS.into_iter().filter_map(|unit| key.rounded(fault, unit)) {
+                all.push(case.with(|file| key.set(&mut file.faults[index], ns)));
+            }
+        }
+    }
+    all
 }
-
-/// Shortens the faults whose end the failure needs.
-pub(crate) struct Durations;
 
 /// The durations to try, in nanoseconds.
 const DURATIONS: [u64; 4] = [1_000_000, 10_000_000, 100_000_000, 1_000_000_000];
 
-impl Pass for Durations {
-    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        let mut all = Vec::new();
-        for (index, fault) in case.file.faults.iter().enumerate() {
-            let Some(current) = Key::For.get(fault) else { continue };
-            for shorter in DURATIONS.into_iter().filter(|ns| *ns < current) {
-                all.push(case.with(|file| Key::For.set(&mut file.faults[index], shorter)));
-            }
+/// Shortens the faults whose end the failure needs.
+pub(super) fn durations(case: &Case, _: &Context<'_>) -> Vec<Case> {
+    let mut all = Vec::new();
+    for (index, fault) in case.file.faults.iter().enumerate() {
+        let Some(current) = Key::For.get(fault) else { continue };
+        for shorter in DURATIONS.into_iter().filter(|ns| *ns < current) {
+            all.push(case.with(|file| Key::For.set(&mut file.faults[index], shorter)));
         }
-        all
     }
+    all
 }
 
 /// How many digits a time has without the zeros at its end.
@@ -112,25 +104,21 @@ fn digits(ns: u64) -> usize {
 
 /// Rounds numbers such as probabilities to one digit, or to two, and lets faults follow the first event instead of a
 /// later one.
-pub(crate) struct Numbers;
-
-impl Pass for Numbers {
-    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        let mut all = case.with_faults(&rounded_floats);
-        for (index, fault) in case.file.faults.iter().enumerate() {
-            let Some(when @ &When { nth: Some(nth), .. }) = fault.when.as_ref() else { continue };
-            for earlier in [1, 2, 3, 5, 10, 20].into_iter().filter(|earlier| *earlier < nth) {
-                let when = When { nth: (earlier > 1).then_some(earlier), ..when.clone() };
-                all.push(case.with(|file| file.faults[index].when = Some(when)));
-            }
+pub(super) fn numbers(case: &Case, _: &Context<'_>) -> Vec<Case> {
+    let mut all = case.with_faults(&rounded_floats);
+    for (index, fault) in case.file.faults.iter().enumerate() {
+        let Some(when @ &When { nth: Some(nth), .. }) = fault.when.as_ref() else { continue };
+        for earlier in [1, 2, 3, 5, 10, 20].into_iter().filter(|earlier| *earlier < nth) {
+            let when = When { nth: (earlier > 1).then_some(earlier), ..when.clone() };
+            all.push(case.with(|file| file.faults[index].when = Some(when)));
         }
-        for section in Section::ALL {
-            for table in edited(&Value::Table(case.section(section).clone()), &rounded_floats) {
-                all.push(case.with_section(section, table.try_into().expect("it was a table")));
-            }
-        }
-        all
     }
+    for section in Section::ALL {
+        for table in edited(&Value::Table(case.section(section).clone()), &rounded_floats) {
+            all.push(case.with_section(section, table.try_into().expect("it was a table")));
+        }
+    }
+    all
 }
 
 /// A float rounded to one and to two significant digits, as far as that makes it shorter.

@@ -4,57 +4,46 @@ use seedbed::scenario::RunTable;
 use seedbed::{Report, Time};
 use toml::Value;
 
-use super::{Context, Pass};
+use super::Context;
 use crate::analysis::shrink::case::Case;
+use crate::analysis::shrink::values::without_each;
 
 /// Leaves out single workloads, unless the system would suggest others in their place, which is no simpler.
-pub(crate) struct Workloads;
-
-impl Pass for Workloads {
-    fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
-        // The last workload stays: a run without operations is vacuous.
-        if case.file.workloads.len() < 2 {
-            return Vec::new();
-        }
-        let suggested = &context.entry.description.suggested;
-        let length = |case: &Case| case.workloads_to_write(suggested).len();
-        let without = |index| {
-            let mut case = case.clone();
-            case.file.workloads.remove(index);
-            case
-        };
-        let is_simpler = |other: &Case| length(other) < length(case) || length(other) == 0;
-        (0..case.file.workloads.len()).rev().map(without).filter(is_simpler).collect()
+pub(super) fn workloads(case: &Case, context: &Context<'_>) -> Vec<Case> {
+    // The last workload stays: a run without operations is vacuous.
+    if case.file.workloads.len() < 2 {
+        return Vec::new();
     }
+    let suggested = &context.entry.description.suggested;
+    let length = |case: &Case| case.workloads_to_write(suggested).len();
+    let with = |workloads| case.with(|file| file.workloads = workloads);
+    let is_simpler = |other: &Case| length(other) < length(case) || length(other) == 0;
+    without_each(&case.file.workloads).rev().map(with).filter(is_simpler).collect()
 }
-
-/// Ends a client's workload after fewer operations, where the workload has `ops` among its arguments.
-pub(crate) struct Operations;
 
 /// The numbers of operations to try.
 const OPERATIONS: [i64; 10] = [1, 2, 3, 5, 8, 12, 20, 35, 60, 100];
 
-impl Pass for Operations {
-    fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
-        let Ok(instance) = context.entry.system.instantiate(case.params()) else { return Vec::new() };
-        let made = operations(context.report);
-        let mut all = Vec::new();
-        for (index, workload) in case.file.workloads.iter().enumerate() {
-            let most = match workload.args.get("ops").and_then(Value::as_integer) {
-                None | Some(0) => made as i64,
-                Some(ops) => ops,
-            };
-            for ops in OPERATIONS.into_iter().filter(|ops| *ops < most) {
-                let mut args = workload.args.clone();
-                args.insert("ops".to_owned(), Value::Integer(ops));
-                if instance.workload_args(&workload.name, args.clone()).is_err() {
-                    break;
-                }
-                all.push(case.with(|file| file.workloads[index].args = args));
+/// Ends a client's workload after fewer operations, where the workload has `ops` among its arguments.
+pub(super) fn fewer_operations(case: &Case, context: &Context<'_>) -> Vec<Case> {
+    let Ok(instance) = context.entry.system.instantiate(case.params()) else { return Vec::new() };
+    let made = operations(context.report);
+    let mut all = Vec::new();
+    for (index, workload) in case.file.workloads.iter().enumerate() {
+        let most = match workload.args.get("ops").and_then(Value::as_integer) {
+            None | Some(0) => made as i64,
+            Some(ops) => ops,
+        };
+        for ops in OPERATIONS.into_iter().filter(|ops| *ops < most) {
+            let mut args = workload.args.clone();
+            args.insert("ops".to_owned(), Value::Integer(ops));
+            if instance.workload_args(&workload.name, args.clone()).is_err() {
+                break;
             }
+            all.push(case.with(|file| file.workloads[index].args = args));
         }
-        all
     }
+    all
 }
 
 /// The number of operations in a run, with any outcome.
@@ -62,40 +51,32 @@ pub(crate) fn operations(report: &Report) -> u64 {
     ["ops_ok", "ops_failed", "ops_unknown"].into_iter().filter_map(|name| report.counters.get(name)).sum()
 }
 
-/// Shortens the main phase, with and without scaling the times of the faults.
-pub(crate) struct MainPhase;
-
 /// The lengths to try, in milliseconds.
 const LENGTHS: [u64; 9] = [100, 500, 1_000, 2_000, 3_000, 5_000, 8_000, 12_000, 20_000];
 
-impl Pass for MainPhase {
-    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        let current = main_ns(case);
-        let with = |ns: u64| {
-            let unscaled = with_main(case, ns);
-            let mut rescaled = unscaled.clone();
-            for fault in &mut rescaled.file.faults {
-                let Some(at) = fault.at.map(Time::nanos) else { continue };
-                let scaled = (u128::from(at) * u128::from(ns) / u128::from(current)) as u64;
-                // Whole milliseconds are precise enough for a guess.
-                fault.at = Some(Time::from_nanos(scaled / 1_000_000 * 1_000_000));
-            }
-            if rescaled == unscaled { vec![unscaled] } else { vec![unscaled, rescaled] }
-        };
-        shorter_lengths(case).flat_map(with).collect()
-    }
+/// Shortens the main phase, with and without scaling the times of the faults.
+pub(super) fn main_phase(case: &Case, _: &Context<'_>) -> Vec<Case> {
+    let current = main_ns(case);
+    let with = |ns: u64| {
+        let unscaled = with_main(case, ns);
+        let mut rescaled = unscaled.clone();
+        for fault in &mut rescaled.file.faults {
+            let Some(at) = fault.at.map(Time::nanos) else { continue };
+            let scaled = (u128::from(at) * u128::from(ns) / u128::from(current)) as u64;
+            // Whole milliseconds are precise enough for a guess.
+            fault.at = Some(Time::from_nanos(scaled / 1_000_000 * 1_000_000));
+        }
+        if rescaled == unscaled { vec![unscaled] } else { vec![unscaled, rescaled] }
+    };
+    shorter_lengths(case).flat_map(with).collect()
 }
 
 /// Ends the main phase earlier, and removes the faults that would begin after its end.
 ///
 /// A run goes on after a violation that is found only in its history. Removing just the later faults lets more
 /// operations complete, so the run grows, and the search may give up on it. Cutting both at once makes it smaller.
-pub(crate) struct Truncation;
-
-impl Pass for Truncation {
-    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        truncations(case)
-    }
+pub(super) fn truncation(case: &Case, _: &Context<'_>) -> Vec<Case> {
+    truncations(case)
 }
 
 fn truncations(case: &Case) -> Vec<Case> {
@@ -104,7 +85,7 @@ fn truncations(case: &Case) -> Vec<Case> {
         case.file.faults.retain(|fault| fault.at.is_none_or(|at| at.nanos() < ns));
         case
     };
-    // The passes for faults try the case without any, and `MainPhase` the case with all.
+    // The passes for faults try the case without any, and `main_phase` the case with all.
     let has_some_faults = |other: &Case| (1..case.file.faults.len()).contains(&other.file.faults.len());
     shorter_lengths(case).map(truncated).filter(has_some_faults).collect()
 }
