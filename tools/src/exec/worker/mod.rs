@@ -74,7 +74,7 @@ pub(crate) enum Side {
 }
 
 /// A run: a scenario and a seed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Run {
     /// The index of the scenario.
     pub scenario: usize,

@@ -4,6 +4,7 @@
 //! answers requests in order. Both are the same executable, so the protocol has no versions.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::io::{self, Read, Write};
 use std::ops::Range;
 use std::path::PathBuf;
@@ -19,9 +20,9 @@ use seedbed::{Failure, Report, Reseed};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::Side;
 use super::line::TraceLine;
 use super::watchdog::Overrun;
+use super::{Run, Side};
 
 /// The maximum size of an encoded value. It is small enough to expose a corrupt length prefix, and large enough for the
 /// setup of a shard, which lists all files of its mounts in about 200 bytes each.
@@ -68,44 +69,15 @@ pub(crate) enum Request {
     /// needed, and may have no reply.
     Tasks(Vec<TaskText>),
     /// Make a run; the reply is `Ran`.
-    Run {
-        /// The task, by its index.
-        task: usize,
-        /// The seed.
-        seed: u64,
-    },
+    Run(Run),
     /// Make a run and keep its trace; the reply is `Hashes`.
-    Record {
-        /// The task, by its index.
-        task: usize,
-        /// The seed.
-        seed: u64,
-    },
+    Record(Run),
     /// Make a run and freeze it; the reply is `Report`.
-    Freeze {
-        /// The task, by its index.
-        task: usize,
-        /// The seed.
-        seed: u64,
-    },
+    Freeze(Run),
     /// Make a run and write its bundle to a directory; the reply is `Report`.
-    WriteBundle {
-        /// The task, by its index.
-        task: usize,
-        /// The seed.
-        seed: u64,
-        /// The bytes of the directory's path.
-        directory: Vec<u8>,
-    },
+    WriteBundle(Run, OsString),
     /// Make a run that ends or hangs the worker, and write its partial trace to a directory. No reply is expected.
-    WritePartial {
-        /// The task, by its index.
-        task: usize,
-        /// The seed.
-        seed: u64,
-        /// The bytes of the directory's path.
-        directory: Vec<u8>,
-    },
+    WritePartial(Run, OsString),
     /// Show lines of the trace that was kept last; the reply is `Lines`.
     Lines(Range<usize>),
 }
@@ -125,8 +97,8 @@ pub(crate) enum Reply {
     Ran {
         /// The run's seed, with which the parent checks that the reply matches its request.
         seed: u64,
-        /// The duration of the run, in nanoseconds of real time.
-        took_ns: u64,
+        /// The duration of the run, in real time.
+        took: Duration,
         /// The outcome of the run.
         end: End,
         /// Whether the worker ends now, because the run has left state that would change later runs.

@@ -3,7 +3,6 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::process::ExitStatus;
 use std::sync::PoisonError;
@@ -96,7 +95,7 @@ impl<'a> Remote<'a> {
             self.since = Instant::now();
         }
         if let Some(process) = &mut self.process {
-            process.send(&Request::Run { task: run.scenario, seed: run.seed });
+            process.send(&Request::Run(run));
         }
         self.asked.push_back(run);
     }
@@ -189,8 +188,7 @@ impl<'a> Remote<'a> {
         let may_have_leaked = self.made() > 0 && !self.is_retry;
         let received = self.process.as_mut()?.receive(self.launch.blocked_limit(), self.stop);
         let ran = match received {
-            Received::Reply(Reply::Ran { seed, took_ns, end, is_last }) if seed == run.seed => {
-                let took = Duration::from_nanos(took_ns);
+            Received::Reply(Reply::Ran { seed, took, end, is_last }) if seed == run.seed => {
                 if is_last {
                     self.process = None;
                 } else if let Some(process) = &mut self.process {
@@ -233,9 +231,8 @@ impl<'a> Remote<'a> {
                 self.process = None;
                 RunResult::Broken(self.blocked())
             }
-            Received::Reply(Reply::Cannot(why)) => self.protocol_error(&why),
+            Received::Reply(Reply::Cannot(why)) | Received::Malformed(why) => self.protocol_error(&why),
             Received::Reply(_) => self.protocol_error("an unexpected reply"),
-            Received::Malformed(why) => self.protocol_error(&why),
         };
         Some((ran, since.elapsed()))
     }
@@ -246,7 +243,7 @@ impl<'a> Remote<'a> {
             self.process = WorkerProcess::start(self.launch, self.side, self.stop)?;
             for run in &self.asked {
                 let Some(process) = &mut self.process else { break };
-                process.send(&Request::Run { task: run.scenario, seed: run.seed });
+                process.send(&Request::Run(*run));
             }
             self.needs_replacement = false;
             self.since = Instant::now();
@@ -285,16 +282,13 @@ impl<'a> Remote<'a> {
     ///
     /// If the run cannot be made, or a file cannot be written.
     pub(crate) fn write_bundle(&mut self, run: Run, directory: &Path) -> Result<Box<Report>, String> {
-        let directory = directory.as_os_str().as_bytes().to_vec();
-        self.ask_for_report(&Request::WriteBundle { task: run.scenario, seed: run.seed, directory })
+        self.ask_for_report(&Request::WriteBundle(run, directory.into()))
     }
 
     /// Repeats a run that ends or hangs its process, and writes its partial trace to a directory.
     pub(crate) fn write_partial(&mut self, run: Run, directory: &Path) {
-        let directory = directory.as_os_str().as_bytes().to_vec();
-        let request = Request::WritePartial { task: run.scenario, seed: run.seed, directory };
         // The partial files are useful with any outcome.
-        let _ = self.ask(&request);
+        let _ = self.ask(&Request::WritePartial(run, directory.into()));
         self.process = None;
     }
 
@@ -305,7 +299,6 @@ impl<'a> Remote<'a> {
         self.launch.files.check(report)?;
         match reply? {
             Reply::Report(report) => Ok(report),
-            Reply::Cannot(why) => Err(why),
             _ => Err("an unexpected reply".to_owned()),
         }
     }
@@ -323,6 +316,7 @@ impl<'a> Remote<'a> {
                 let limit = humantime::format_duration(self.launch.timeout.saturating_mul(RECORDING_FACTOR));
                 format!("it took more than {limit} of CPU time, which is {RECORDING_FACTOR} times --timeout")
             }
+            Received::Reply(Reply::Cannot(why)) => return Err(why),
             Received::Reply(reply) => return Ok(reply),
             Received::Closed => "the worker died".to_owned(),
             Received::TimedOut => self.blocked(),
@@ -352,21 +346,19 @@ impl Runner for Remote<'_> {
     }
 
     fn record(&mut self, run: Run) -> Result<Vec<u64>, String> {
-        match self.ask(&Request::Record { task: run.scenario, seed: run.seed })? {
+        match self.ask(&Request::Record(run))? {
             Reply::Hashes(hashes) => Ok(hashes),
-            Reply::Cannot(why) => Err(why),
             _ => Err("an unexpected reply".to_owned()),
         }
     }
 
     fn freeze(&mut self, run: Run) -> Result<Box<Report>, String> {
-        self.ask_for_report(&Request::Freeze { task: run.scenario, seed: run.seed })
+        self.ask_for_report(&Request::Freeze(run))
     }
 
     fn lines(&mut self, range: Range<usize>) -> Result<Vec<TraceLine>, String> {
         match self.ask(&Request::Lines(range))? {
             Reply::Lines(lines) => Ok(lines),
-            Reply::Cannot(why) => Err(why),
             _ => Err("an unexpected reply".to_owned()),
         }
     }

@@ -4,11 +4,9 @@
 //! even during a run. A third thread is the [watchdog](super::watchdog). A worker may have further processes, which are
 //! its [snapshots](Snapshots).
 
-use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
-use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::sync::mpsc::{self, Receiver};
@@ -27,7 +25,7 @@ use super::process::NAME_HANG;
 use super::protocol::{End, Inbox, Reply, Request, Setup, TaskText, send};
 use super::task::Task;
 use super::watchdog::{self, Watchdog};
-use super::{Run, RunResult, Runner, Side};
+use super::{RunResult, Runner, Side};
 use crate::base::exit::{BadInput, Exit};
 use crate::catalog::programs;
 use crate::catalog::registry::Registry;
@@ -113,7 +111,7 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
             if snapshots.is_cancelled() {
                 continue;
             }
-            let is_plain = matches!(request, Request::Run { .. } | Request::WritePartial { .. });
+            let is_plain = matches!(request, Request::Run(_) | Request::WritePartial(..));
             watchdog.begin(setup.timeout.saturating_mul(if is_plain { 1 } else { RECORDING_FACTOR }));
             let answer = answer(request, &mut runner, &tasks, writers);
             watchdog.end();
@@ -138,10 +136,8 @@ fn supervised_snapshots(&Setup { timeout, memory, .. }: &Setup) -> Snapshots {
 /// The directory to which a request writes. Such a request is the only one of its worker.
 #[cfg(target_os = "linux")]
 fn output_of(request: &Request) -> Option<&Path> {
-    let (Request::WriteBundle { directory, .. } | Request::WritePartial { directory, .. }) = request else {
-        return None;
-    };
-    Some(Path::new(OsStr::from_bytes(directory)))
+    let (Request::WriteBundle(_, directory) | Request::WritePartial(_, directory)) = request else { return None };
+    Some(Path::new(directory))
 }
 
 /// Adds idle threads and memory, to expose runs that depend on thread ids or addresses.
@@ -222,37 +218,26 @@ fn parse_tasks<'a>(texts: &[TaskText], registry: &'a Registry<'_>) -> Result<Vec
 }
 
 fn answer(request: Request, runner: &mut InProcess<'_>, tasks: &[Task<'_>], writers: &Writers) -> Reply {
+    if !matches!(request, Request::Lines(_)) {
+        // Separate the output of this run from that of the last. A write error must not fail the run.
+        let _ = io::stderr().write_all(&[MARK, b'\n']);
+    }
     match request {
         Request::Setup(_) | Request::Tasks(_) => Reply::Cannot("the worker is already set up".to_owned()),
-        Request::Run { task, seed } => {
-            mark();
-            let made = runner.run(Run { scenario: task, seed });
+        Request::Run(run) => {
+            let (ran, took) = runner.run(run).expect("nothing stops a run in this process");
             // Output without a final newline would otherwise be lost, or attributed to the next run.
             let _ = io::stdout().flush();
-            match made {
-                Some((ran, took)) => {
-                    let is_last = seedbed::boundary::is_panic_hook_taken();
-                    Reply::Ran { seed, took_ns: took.as_nanos() as u64, end: end(ran), is_last }
-                }
-                None => Reply::Cannot("the sweep has ended".to_owned()),
-            }
+            Reply::Ran { seed: run.seed, took, end: end(ran), is_last: seedbed::boundary::is_panic_hook_taken() }
         }
-        Request::Record { task, seed } => {
-            mark();
-            runner.record(Run { scenario: task, seed }).map_or_else(Reply::Cannot, Reply::Hashes)
-        }
-        Request::Freeze { task, seed } => {
-            mark();
-            runner.freeze(Run { scenario: task, seed }).map_or_else(Reply::Cannot, Reply::Report)
-        }
-        Request::WriteBundle { task, seed, directory } => {
-            mark();
-            let written = (writers.bundle)(&tasks[task], seed, Path::new(OsStr::from_bytes(&directory)));
+        Request::Record(run) => runner.record(run).map_or_else(Reply::Cannot, Reply::Hashes),
+        Request::Freeze(run) => runner.freeze(run).map_or_else(Reply::Cannot, Reply::Report),
+        Request::WriteBundle(run, directory) => {
+            let written = (writers.bundle)(&tasks[run.scenario], run.seed, Path::new(&directory));
             written.map_or_else(|error| Reply::Cannot(format!("{error:#}")), |report| Reply::Report(Box::new(report)))
         }
-        Request::WritePartial { task, seed, directory } => {
-            mark();
-            let written = (writers.partial)(&tasks[task], seed, Path::new(OsStr::from_bytes(&directory)));
+        Request::WritePartial(run, directory) => {
+            let written = (writers.partial)(&tasks[run.scenario], run.seed, Path::new(&directory));
             Reply::Cannot(written.map_or_else(|error| format!("{error:#}"), |()| "the run returned".to_owned()))
         }
         Request::Lines(range) => runner.lines(range).map_or_else(Reply::Cannot, Reply::Lines),
@@ -272,16 +257,11 @@ fn end(ran: RunResult) -> End {
     }
 }
 
-/// Separates the output of one run from that of the next. A write error is ignored, because it must not fail the run.
-fn mark() {
-    let _ = io::stderr().write_all(&[MARK, b'\n']);
-}
-
 /// The error that is sent instead of a reply that could not be sent.
 fn too_large(reply: &Reply, error: &str) -> Reply {
     let why = format!("the reply cannot be sent: {error}");
     match reply {
-        &Reply::Ran { seed, took_ns, is_last, .. } => Reply::Ran { seed, took_ns, end: End::Broken(why), is_last },
+        &Reply::Ran { seed, took, is_last, .. } => Reply::Ran { seed, took, end: End::Broken(why), is_last },
         _ => Reply::Cannot(why),
     }
 }
