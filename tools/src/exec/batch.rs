@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::sync::{Arc, PoisonError};
 use std::thread;
 
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 use seedbed::Report;
 
 use crate::base::observer::Observer;
@@ -88,13 +88,10 @@ impl Batch {
         let runners = self.runners(tasks)?.reusing(&self.idle);
         let stop = self.stop.renewed();
         let plan = Plan::of(runs.len() as u64);
-        let mut consumer = ReportConsumer { take, broken: None };
+        let mut consumer = ReportConsumer { take, result: Ok(()) };
         let new_pipeline = || ListPipeline { lane: Lane::new(&runners, &stop), runs };
         pool::in_order(self.jobs.min(runs.len()), new_pipeline, Schedule::new(&plan), &stop, &mut consumer);
-        match consumer.broken {
-            Some(why) => Err(anyhow!(why)),
-            None => Ok(()),
-        }
+        consumer.result
     }
 
     /// Lets `work` use one runner for these tasks.
@@ -141,24 +138,21 @@ impl Pipeline<RunResult> for ListPipeline<'_> {
 /// Passes reports to the callback of [`Batch::run`], and stops at the first run that cannot be made.
 struct ReportConsumer<F> {
     take: F,
-    broken: Option<String>,
+    result: Result<()>,
 }
 
 impl<F: FnMut(usize, Option<Box<Report>>) -> ControlFlow<()>> pool::Consumer<RunResult> for ReportConsumer<F> {
     fn take(&mut self, done: Done<RunResult>) -> ControlFlow<()> {
         let report = match done.result {
-            RunResult::Ended(report) => Some(report),
-            RunResult::BadScenario(_) => None,
-            RunResult::Broken(why)
-            | RunResult::NoWorker(why)
-            | RunResult::NotCopied { why, .. }
-            | RunResult::Differs { how: why, .. } => {
-                self.broken = Some(why);
-                return ControlFlow::Break(());
-            }
+            RunResult::BadScenario(_) => Ok(None),
+            result => result.into_report().map(Some),
         };
-        (self.take)(done.job.index as usize, report)
+        match report {
+            Ok(report) => (self.take)(done.job.index as usize, report),
+            Err(error) => {
+                self.result = Err(error);
+                ControlFlow::Break(())
+            }
+        }
     }
-
-    fn tick(&mut self, _: Option<Job>) {}
 }

@@ -14,7 +14,6 @@ use super::tally::Tally;
 use super::totals::Totals;
 use crate::exec::batch::Batch;
 use crate::exec::pool::lane::Lane;
-use crate::exec::pool::schedule::Job;
 use crate::exec::pool::shard::Shard;
 use crate::exec::pool::{self, Done};
 use crate::exec::subject::Subject;
@@ -91,8 +90,6 @@ impl pool::Consumer<RunResult> for ControlledSearch<'_> {
         }
         self.tally.add(job.run, result, took, |_, _| {})
     }
-
-    fn tick(&mut self, _: Option<Job>) {}
 
     fn abandons(&self, scenario: usize) -> bool {
         self.tally.totals.rows[scenario].is_abandoned()

@@ -3,16 +3,14 @@
 use super::schedule::Job;
 use super::{Done, Pipeline};
 use crate::base::stop::Stop;
-use crate::exec::worker::remote::Remote;
 use crate::exec::worker::runners::Runners;
 use crate::exec::worker::{RunResult, Runner, Side};
 
 /// Makes the runs of one thread.
-pub(crate) enum Lane<'a> {
-    /// A worker that receives its next request before it finishes the current run.
-    Pipelined(Box<Remote<'a>>, Vec<Job>),
-    /// One run at a time.
-    Sequential(Box<dyn Runner + 'a>, Option<Job>),
+pub(crate) struct Lane<'a> {
+    runner: Box<dyn Runner + 'a>,
+    /// The jobs in flight, oldest first.
+    jobs: Vec<Job>,
 }
 
 impl<'a> Lane<'a> {
@@ -23,58 +21,32 @@ impl<'a> Lane<'a> {
 
     /// Like [`Lane::new`], for one side of a comparison.
     pub(crate) fn on(side: Side, runners: &'a Runners<'a>, stop: &'a Stop) -> Lane<'a> {
-        match runners.remote_on(side, stop) {
-            Some(remote) => Lane::Pipelined(Box::new(remote), Vec::new()),
-            None => Lane::Sequential(runners.runner_on(side, stop), None),
-        }
+        Lane { runner: runners.runner_on(side, stop), jobs: Vec::new() }
     }
 
     /// The runner itself, for other requests than jobs. The lane must be idle.
     pub(super) fn runner(&mut self) -> &mut dyn Runner {
         assert!(self.is_idle(), "the reply to a job in flight would be taken for that of the next request");
-        match self {
-            Lane::Pipelined(remote, _) => &mut **remote,
-            Lane::Sequential(runner, _) => &mut **runner,
-        }
+        &mut *self.runner
     }
 }
 
 impl Pipeline<RunResult> for Lane<'_> {
     fn is_idle(&self) -> bool {
-        match self {
-            Lane::Pipelined(_, jobs) => jobs.is_empty(),
-            Lane::Sequential(_, job) => job.is_none(),
-        }
+        self.jobs.is_empty()
     }
 
     fn has_capacity(&self) -> bool {
-        match self {
-            Lane::Pipelined(remote, _) => remote.has_capacity(),
-            Lane::Sequential(_, job) => job.is_none(),
-        }
+        self.is_idle() || self.runner.can_queue()
     }
 
     fn begin(&mut self, job: Job) {
-        match self {
-            Lane::Pipelined(remote, jobs) => {
-                remote.begin(job.run);
-                jobs.push(job);
-            }
-            Lane::Sequential(_, next) => *next = Some(job),
-        }
+        self.runner.begin(job.run);
+        self.jobs.push(job);
     }
 
     fn finish(&mut self) -> Option<Done<RunResult>> {
-        let (job, (result, took)) = match self {
-            Lane::Pipelined(remote, jobs) => {
-                let done = remote.finish()?;
-                (jobs.remove(0), done)
-            }
-            Lane::Sequential(runner, next) => {
-                let job = next.take()?;
-                (job, runner.run(job.run)?)
-            }
-        };
-        Some(Done { job, result, took })
+        let (result, took) = self.runner.finish(self.jobs.first()?.run)?;
+        Some(Done { job: self.jobs.remove(0), result, took })
     }
 }

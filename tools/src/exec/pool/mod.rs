@@ -57,7 +57,7 @@ pub(crate) trait Consumer<R> {
     /// Takes the next result. Returning `Break` stops the pool.
     fn take(&mut self, done: Done<R>) -> ControlFlow<()>;
     /// Called several times a second, with the job whose result is the next to be taken, if it has begun.
-    fn tick(&mut self, waited_for: Option<Job>);
+    fn tick(&mut self, _waited_for: Option<Job>) {}
     /// Whether the consumer wants no more runs of a scenario. The results of runs in flight still follow.
     fn abandons(&self, _scenario: usize) -> bool {
         false
@@ -210,7 +210,6 @@ mod tests {
             self.0.push(done.result);
             if done.result == self.1 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         }
-        fn tick(&mut self, _: Option<Job>) {}
     }
 
     /// Takes two jobs at a time.

@@ -145,6 +145,19 @@ pub(crate) trait Runner {
     /// Makes a run and returns its result and its real time. `None` if the sweep was stopped during the run.
     fn run(&mut self, run: Run) -> Option<(RunResult, Duration)>;
 
+    /// Whether the runner accepts a further run while it has one in flight.
+    fn can_queue(&self) -> bool {
+        false
+    }
+
+    /// Asks for a run without waiting for it.
+    fn begin(&mut self, _: Run) {}
+
+    /// Completes `run`, which is the oldest run that has been [begun](Runner::begin). Returns as [`Runner::run`].
+    fn finish(&mut self, run: Run) -> Option<(RunResult, Duration)> {
+        self.run(run)
+    }
+
     /// Repeats a run and keeps its trace. Returns a hash of each line.
     ///
     /// # Errors

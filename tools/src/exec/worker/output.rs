@@ -2,7 +2,7 @@
 //! the current run are kept in case they are needed to explain the worker's death.
 
 use std::collections::VecDeque;
-use std::io::{BufRead, PipeReader, Read};
+use std::io::{BufRead, BufReader, PipeReader, Read};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,6 +21,8 @@ const MAX_SHOWN_LINES: usize = 200;
 const MAX_KEPT_LINES: usize = 8;
 /// The length at which a line is truncated.
 const MAX_LINE_BYTES: usize = 1000;
+/// The most bytes that are read at once.
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// The shared destination of the output of all workers.
 pub(crate) struct Shown {
@@ -58,19 +60,21 @@ pub(crate) struct Output {
 
 impl Output {
     /// Starts a thread that reads the pipe to its end.
-    pub(crate) fn read(mut pipe: PipeReader, shown: Arc<Shown>) -> Output {
+    pub(crate) fn read(pipe: PipeReader, shown: Arc<Shown>) -> Output {
         let tail: Arc<Mutex<VecDeque<String>>> = Arc::default();
         let lines = tail.clone();
         let (end, ended) = mpsc::channel();
         thread::spawn(move || {
             let _end = end;
-            let mut splitter = Splitter::default();
-            let mut chunk = [0; 64 << 10];
-            while let Ok(read @ 1..) = pipe.read(&mut chunk) {
-                splitter.split(&chunk[..read], |line| handle_line(line, &lines, &shown));
+            let mut pipe = BufReader::with_capacity(CHUNK_BYTES, pipe);
+            let mut line = Vec::new();
+            while read_line(&mut pipe, &mut line) {
+                handle_line(&line, &lines, &shown);
             }
             // An unterminated last line cannot be a mark, because a newline follows every mark.
-            splitter.rest(|line| keep(line, &mut lock(&lines), &shown));
+            if !line.is_empty() {
+                keep(&line, &mut lock(&lines), &shown);
+            }
         });
         Output { tail, ended }
     }
@@ -121,43 +125,24 @@ fn keep(line: &[u8], tail: &mut VecDeque<String>, shown: &Shown) {
     }
 }
 
-/// Partitions bytes into lines of a bounded length.
-#[derive(Default)]
-struct Splitter {
-    line: Vec<u8>,
-}
-
-impl Splitter {
-    /// Calls `each` for every line that `bytes` completes.
-    ///
-    /// Newlines are found with `skip_until`, which uses memchr. Speed matters, because a worker that floods its output
-    /// waits for this function, and that wait does not count towards its time limit.
-    fn split(&mut self, mut bytes: &[u8], mut each: impl FnMut(&[u8])) {
-        while !bytes.is_empty() {
-            let all = bytes;
-            let consumed = bytes.skip_until(b'\n').expect("a slice can be read");
-            let part = &all[..consumed];
-            let text = part.strip_suffix(b"\n").unwrap_or(part);
-            let room = MAX_LINE_BYTES.saturating_sub(self.line.len());
-            let (kept, cut) = text.split_at(text.len().min(room));
-            self.line.extend_from_slice(kept);
-            // A mark is kept even in a truncated line.
-            if self.line.len() == MAX_LINE_BYTES && cut.contains(&MARK) {
-                self.line.push(MARK);
-            }
-            let has_newline = text.len() < part.len();
-            if has_newline {
-                each(&self.line);
-                self.line.clear();
-            }
+/// Reads a line, without its newline and truncated to [`MAX_LINE_BYTES`]. Returns false if the pipe ends before the
+/// newline.
+///
+/// Newlines are found with `read_until`, which uses memchr. Speed matters, because a worker that floods its output
+/// waits for this function, and that wait does not count towards its time limit.
+fn read_line(pipe: &mut impl BufRead, line: &mut Vec<u8>) -> bool {
+    line.clear();
+    while let Ok(1..) = pipe.by_ref().take(CHUNK_BYTES as u64).read_until(b'\n', line) {
+        let is_complete = line.pop_if(|last| *last == b'\n').is_some();
+        // A mark is kept even in a truncated line.
+        let has_mark = line.get(MAX_LINE_BYTES..).is_some_and(|cut| cut.contains(&MARK));
+        line.truncate(MAX_LINE_BYTES);
+        line.extend(has_mark.then_some(MARK));
+        if is_complete {
+            return true;
         }
     }
-
-    fn rest(&mut self, mut each: impl FnMut(&[u8])) {
-        if !self.line.is_empty() {
-            each(&self.line);
-        }
-    }
+    false
 }
 
 #[cfg(test)]

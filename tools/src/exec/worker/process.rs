@@ -114,11 +114,6 @@ impl Launch {
         Ok(Launch { program, setups, tasks, idle: None, shown: Shown::new(observer), files, timeout, memory })
     }
 
-    /// Takes workers from this list before it starts any.
-    pub(super) fn reusing(self, idle: &IdleWorkers) -> Launch {
-        Launch { idle: Some(idle.clone()), ..self }
-    }
-
     /// The real time for which a worker may be blocked.
     pub(crate) fn blocked_limit(&self) -> Duration {
         self.timeout.saturating_mul(BLOCKED_TIMEOUTS).max(MIN_BLOCKED)
@@ -265,6 +260,13 @@ impl WorkerProcess {
         !matches!(self.child.try_wait(), Ok(None))
     }
 
+    fn wait_for_exit(&mut self, limit: Duration) {
+        let deadline = Instant::now() + limit;
+        while !self.has_exited() && Instant::now() < deadline {
+            thread::sleep(Duration::from_millis(1));
+        }
+    }
+
     /// The worker's memory use in bytes, if the operating system reports it.
     pub(crate) fn memory(&self) -> Option<u64> {
         super::limits::memory_in_use(self.child.id())
@@ -277,10 +279,7 @@ impl WorkerProcess {
     /// If waiting for the process fails.
     pub(crate) fn end(mut self) -> io::Result<(ExitStatus, LastWords)> {
         // The socket closes shortly before the process exits, and an early kill would hide the real exit status.
-        let deadline = Instant::now() + Duration::from_secs(10);
-        while self.child.try_wait()?.is_none() && Instant::now() < deadline {
-            thread::sleep(Duration::from_millis(1));
-        }
+        self.wait_for_exit(Duration::from_secs(10));
         self.child.kill()?;
         Ok((self.child.wait()?, self.last_words()))
     }
@@ -310,10 +309,7 @@ impl Drop for WorkerProcess {
         // A worker with a snapshot is first asked to exit, by closing its socket. Only the worker can reap that child,
         // whose CPU time would otherwise be missing from that of the command.
         if has_children(self.child.id()) && !self.has_exited() && self.stream.shutdown(Shutdown::Write).is_ok() {
-            let deadline = Instant::now() + PATIENCE;
-            while !self.has_exited() && Instant::now() < deadline {
-                thread::sleep(Duration::from_millis(1));
-            }
+            self.wait_for_exit(PATIENCE);
         }
         // Reaping the worker adds its CPU time to this process, and completes its output.
         let _ = self.child.kill();

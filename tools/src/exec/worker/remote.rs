@@ -75,51 +75,6 @@ impl<'a> Remote<'a> {
         }
     }
 
-    /// Whether another run can be requested. If runs are short, two are kept in flight, so that the worker never waits
-    /// for a request.
-    pub(crate) fn has_capacity(&self) -> bool {
-        match self.asked.len() {
-            0 => true,
-            1 => self.last_duration < SHORT_RUN && !self.needs_replacement,
-            _ => false,
-        }
-    }
-
-    /// Asks for a run.
-    pub(crate) fn begin(&mut self, run: Run) {
-        if self.asked.is_empty() {
-            // A worker that exited while idle is replaced silently.
-            if self.needs_replacement || self.process.as_mut().is_some_and(WorkerProcess::has_exited) {
-                self.process = None;
-            }
-            self.since = Instant::now();
-        }
-        if let Some(process) = &mut self.process {
-            process.send(&Request::Run(run));
-        }
-        self.asked.push_back(run);
-    }
-
-    /// Waits for the run that was asked for first. None if the sweep ended meanwhile.
-    pub(crate) fn finish(&mut self) -> Option<(RunResult, Duration)> {
-        let run = *self.asked.front()?;
-        let (ran, took) = self.wait(run)?;
-        let report = if let RunResult::Ended(report) = &ran { Some(&**report) } else { None };
-        let ran = match self.launch.files.check(report) {
-            Ok(()) => ran,
-            Err(why) => RunResult::NoWorker(why),
-        };
-
-        self.asked.pop_front();
-        self.since = Instant::now();
-        self.last_duration = took;
-        self.is_retry = false;
-        self.needs_replacement = self.made() + 1 >= MAX_RUNS
-            || self.needs_replacement
-            || self.made().is_multiple_of(MEASURE_EVERY) && self.has_grown();
-        Some((ran, took))
-    }
-
     /// Whether the worker uses so much memory that it should be replaced.
     fn has_grown(&self) -> bool {
         let Some(memory) = self.process.as_ref().and_then(WorkerProcess::memory) else { return false };
@@ -342,7 +297,44 @@ impl Drop for Remote<'_> {
 impl Runner for Remote<'_> {
     fn run(&mut self, run: Run) -> Option<(RunResult, Duration)> {
         self.begin(run);
-        self.finish()
+        self.finish(self.asked[0])
+    }
+
+    /// If runs are short, two are kept in flight, so that the worker never waits for a request.
+    fn can_queue(&self) -> bool {
+        self.asked.len() == 1 && self.last_duration < SHORT_RUN && !self.needs_replacement
+    }
+
+    fn begin(&mut self, run: Run) {
+        if self.asked.is_empty() {
+            // A worker that exited while idle is replaced silently.
+            if self.needs_replacement || self.process.as_mut().is_some_and(WorkerProcess::has_exited) {
+                self.process = None;
+            }
+            self.since = Instant::now();
+        }
+        if let Some(process) = &mut self.process {
+            process.send(&Request::Run(run));
+        }
+        self.asked.push_back(run);
+    }
+
+    fn finish(&mut self, run: Run) -> Option<(RunResult, Duration)> {
+        let (ran, took) = self.wait(run)?;
+        let report = if let RunResult::Ended(report) = &ran { Some(&**report) } else { None };
+        let ran = match self.launch.files.check(report) {
+            Ok(()) => ran,
+            Err(why) => RunResult::NoWorker(why),
+        };
+
+        self.asked.pop_front();
+        self.since = Instant::now();
+        self.last_duration = took;
+        self.is_retry = false;
+        self.needs_replacement = self.made() + 1 >= MAX_RUNS
+            || self.needs_replacement
+            || self.made().is_multiple_of(MEASURE_EVERY) && self.has_grown();
+        Some((ran, took))
     }
 
     fn record(&mut self, run: Run) -> Result<Vec<u64>, String> {

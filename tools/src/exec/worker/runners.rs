@@ -48,18 +48,16 @@ impl<'a> Runners<'a> {
 
     /// Makes the runners take their workers from `idle`, and return them to it. Such runners must be asked only for
     /// runs and traces, because a reused worker has been confined without a directory to which it may write.
-    pub(crate) fn reusing(self, idle: &IdleWorkers) -> Runners<'a> {
-        Runners { launch: self.launch.map(|launch| launch.reusing(idle)), ..self }
+    pub(crate) fn reusing(mut self, idle: &IdleWorkers) -> Runners<'a> {
+        if let Some(launch) = &mut self.launch {
+            launch.idle = Some(idle.clone());
+        }
+        self
     }
 
     /// A new runner in a worker process, if processes are used.
     pub(crate) fn remote<'b>(&'b self, stop: &'b Stop) -> Option<Remote<'b>> {
-        self.remote_on(Side::First, stop)
-    }
-
-    /// Like [`Runners::remote`], for one side of a comparison.
-    pub(crate) fn remote_on<'b>(&'b self, side: Side, stop: &'b Stop) -> Option<Remote<'b>> {
-        self.launch.as_ref().map(|launch| Remote::new(launch, side, self.tasks, stop))
+        self.launch.as_ref().map(|launch| Remote::new(launch, Side::First, self.tasks, stop))
     }
 
     /// A new runner.
