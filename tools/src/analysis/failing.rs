@@ -7,7 +7,6 @@ use seedbed::{Failure, Report};
 use crate::base::exit::BadInput;
 use crate::base::text;
 use crate::exec::batch::Batch;
-use crate::exec::subject::Subject;
 use crate::exec::worker::Run;
 use crate::exec::worker::task::Task;
 
@@ -27,16 +26,7 @@ impl FailingRun {
     /// # Errors
     ///
     /// If the run passes, is vacuous or does not finish.
-    pub(crate) fn of(subject: &Subject<'_>, seed: u64, batch: &Batch) -> Result<FailingRun> {
-        FailingRun::of_task(&subject.task(), seed, batch)
-    }
-
-    /// As [`FailingRun::of`], for a task.
-    ///
-    /// # Errors
-    ///
-    /// If the run passes, is vacuous or does not finish.
-    pub(crate) fn of_task(task: &Task<'_>, seed: u64, batch: &Batch) -> Result<FailingRun> {
+    pub(crate) fn of(task: &Task<'_>, seed: u64, batch: &Batch) -> Result<FailingRun> {
         let report = batch.with_runner(std::slice::from_ref(task), |runner| {
             runner.freeze(Run { scenario: 0, seed }).map_err(|why| unfinished_error(&why, &task.replay_line(seed)))
         });

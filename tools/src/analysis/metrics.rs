@@ -5,8 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use seedbed::metric::Metrics;
-use seedbed::metric::{Histogram, Recovery, SCALE};
+use seedbed::metric::{Histogram, Metrics, Recovery, SCALE};
 use serde::{Deserialize, Serialize};
 
 /// Percentiles within one percent, and the exact maximum. All are zero without samples.

@@ -8,8 +8,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use seedbed::Scenario;
 use seedbed::host::DynExecutable;
-use seedbed::scenario::{Diagnostic, Draft, ScenarioError, Source, suggest};
-use seedbed::scenario::{Frozen, Replay};
+use seedbed::scenario::{Diagnostic, Draft, Frozen, Replay, ScenarioError, Source, suggest};
 use seedbed::system::Description;
 use twox_hash::XxHash3_128;
 

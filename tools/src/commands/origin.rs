@@ -84,7 +84,7 @@ fn reject_seed_and_planted(args: &RunArgs, what: &str) -> Result<()> {
 ///
 /// As [`FailingRun::of`] and [`check_bundle`].
 pub(crate) fn failing(subject: &Subject<'_>, seed: u64, args: &RunArgs, batch: &Batch) -> Result<FailingRun> {
-    let failing = FailingRun::of(subject, seed, batch)?;
+    let failing = FailingRun::of(&subject.task(), seed, batch)?;
     check_bundle(subject, args, &failing.report)?;
     Ok(failing)
 }

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use serde_json::json;
+use serde::Serialize;
 
 use crate::exec::worker::line::{Subject, TraceLine};
 use crate::exec::worker::{Run, Runner};
@@ -79,7 +79,7 @@ impl Context {
 }
 
 /// The first difference between two traces.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Divergence {
     /// How many events are the same.
     pub same: usize,
@@ -139,12 +139,6 @@ impl Divergence {
             }
         }
         text
-    }
-
-    /// The divergence as JSON.
-    pub(crate) fn json(&self) -> serde_json::Value {
-        let Divergence { same, both, first, second, place } = self;
-        json!({ "same": same, "both": both, "first": first, "second": second, "place": place })
     }
 }
 

@@ -1,6 +1,6 @@
 //! Groups the failing runs of a sweep into distinct bugs. Failures with the same system and identity count as one bug.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use seedbed::{FailureKind, Report};
@@ -105,9 +105,7 @@ impl Bugs {
         let Some(failure) = &report.failure else { return false };
         let key = |signature: &str| (report.system.clone(), signature.to_owned());
 
-        let mut others: Vec<&str> = report.later_failures.iter().map(|also| also.signature.as_str()).collect();
-        others.sort_unstable();
-        others.dedup();
+        let others: BTreeSet<&str> = report.later_failures.iter().map(|also| also.signature.as_str()).collect();
         for other in others.into_iter().filter(|other| *other != failure.signature) {
             *self.also.entry(key(other)).or_default() += 1;
         }

@@ -71,13 +71,9 @@ impl Summary {
                 }
             }
             for (signature, &rate) in &row.known_rates {
-                if let Some(unmet) = self.exceeded_rate(row, signature, rate) {
-                    self.unmet.push(unmet);
-                }
+                self.unmet.extend(self.exceeded_rate(row, signature, rate));
             }
-            if let Some(unmet) = self.all_refused(row) {
-                self.unmet.push(unmet);
-            }
+            self.unmet.extend(self.all_refused(row));
         }
     }
 

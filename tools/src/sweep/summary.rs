@@ -33,19 +33,10 @@ use crate::sweep::trends::bugs::Bug;
 /// What the reports say until the final ones replace them.
 pub(crate) const NOT_ENDED: &str = "the sweep has not finished: it is still running, or was killed";
 
-/// The tag that identifies this line of JSON.
-#[derive(Clone, Copy, Debug, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Kind {
-    /// The line is a summary.
-    Summary,
-}
-
 /// The result of a sweep or a shard. This is a stable interface: fields may be added, but are never renamed.
 #[derive(Debug, Serialize)]
+#[serde(tag = "type", rename = "summary")]
 pub(crate) struct Summary {
-    #[serde(rename = "type")]
-    pub(super) kind: Kind,
     pub(super) version: String,
     /// The build that made the runs.
     pub build: Build,
@@ -289,7 +280,6 @@ impl Summary {
         let broken = totals.broken.first.into_iter().map(harness(HarnessKind::Broken));
 
         Summary {
-            kind: Kind::Summary,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             build: build.clone(),
             seeds: request.seeds.as_ref().map(|seeds| [seeds.start, seeds.end]),

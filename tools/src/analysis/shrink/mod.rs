@@ -74,7 +74,7 @@ pub(crate) fn smallest(
     let original = Original::of(failing, subject.task(), subject.loaded.entry, batch)?;
     let mut reduced = None;
     if task.planted != original.case.planted && !batch.stop.is_interrupted() {
-        let failing = FailingRun::of_task(&task, original.report.seed, batch)?;
+        let failing = FailingRun::of(&task, original.report.seed, batch)?;
         reduced = Some(Original::of(failing, task, subject.loaded.entry, batch)?);
     }
     let start = reduced.as_ref().unwrap_or(&original);

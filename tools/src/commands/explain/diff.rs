@@ -95,8 +95,7 @@ pub(super) fn print(
     };
 
     if args.json {
-        let parting = divergence.as_ref().map(Divergence::json);
-        return console.json(&json!({ "type": "diff", "runs": names, "parting": parting }));
+        return console.json(&json!({ "type": "diff", "runs": names, "parting": divergence }));
     }
     let [first, second] = &names;
     let text = divergence.map_or("both have the same events\n".to_owned(), |divergence| divergence.text());

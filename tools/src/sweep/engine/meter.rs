@@ -31,8 +31,7 @@ impl Meter {
 
     /// Freezes the reading.
     pub(super) fn stop(&self) {
-        let reading = self.read();
-        self.last_reading.get_or_init(|| reading);
+        self.last_reading.get_or_init(|| self.read());
     }
 
     /// The cost of all attempts so far.

@@ -1,6 +1,6 @@
 //! Groups the records of sweeps by commit, and sorts the commits by time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
@@ -89,14 +89,7 @@ impl Commit {
             let (_, largest) = self.of(name).max_by_key(|(sweep, system)| (sweep.planted.is_empty(), system.runs()))?;
             Some(Measured { runs, situations: situations.values().sum(), metrics: largest.metrics })
         };
-        let mut all = BTreeMap::new();
-        for name in self.sweeps.iter().flat_map(|sweep| sweep.systems.keys()) {
-            if !all.contains_key(name.as_str())
-                && let Some(measured) = measure(name)
-            {
-                all.insert(name.as_str(), measured);
-            }
-        }
-        all
+        let names: BTreeSet<&String> = self.sweeps.iter().flat_map(|sweep| sweep.systems.keys()).collect();
+        names.into_iter().filter_map(|name| Some((name.as_str(), measure(name)?))).collect()
     }
 }

@@ -153,7 +153,7 @@ fn begin(out: &Path, subject: &Subject<'_>) -> io::Result<TempDir> {
 
 /// Shrinks the run of `seed`. Returns the text for `file`, and its replay line.
 fn minimal(subject: &Subject<'_>, seed: u64, batch: &Batch, file: &Path) -> Result<(String, String)> {
-    let failing = FailingRun::of(subject, seed, batch)?;
+    let failing = FailingRun::of(&subject.task(), seed, batch)?;
     let (original, shrunk) = shrink::smallest(failing, subject, batch, None, None)?;
     let output = Output { subject, original: &original, shrunk: &shrunk, cpu: Duration::ZERO };
     Ok((output.scenario(Some(file)), output.replay(Some(file))))
