@@ -9,6 +9,7 @@ use std::ops::Range;
 use annotate_snippets::renderer::DEFAULT_TERM_WIDTH;
 use annotate_snippets::{AnnotationKind, Group, Level as Style, Origin, Renderer, Snippet};
 pub(super) use seedbed_core::base::{Diagnostic, Level};
+use serde::{Deserialize, Serialize};
 
 use super::source::Source;
 
@@ -24,7 +25,7 @@ pub struct Place<'a> {
 }
 
 /// All errors and warnings of a scenario.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ScenarioError {
     diagnostics: Vec<Diagnostic>,
     source: Source,

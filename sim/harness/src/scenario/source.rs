@@ -5,13 +5,15 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 use super::error::Diagnostic;
 
 /// The maximum size of a scenario. Even a frozen run with thousands of faults stays far below it.
 const MAX_MIB: u64 = 16;
 
 /// The path and the text of a scenario file. It is cheap to clone.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Source {
     path: Arc<str>,
     text: Arc<str>,

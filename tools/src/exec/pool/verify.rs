@@ -108,7 +108,7 @@ pub(super) fn compare(
 ) -> RunResult {
     // The measurements legitimately differ, and are set aside during the comparison. The second runner has none, since
     // it has neither code coverage nor snapshots.
-    let measured = one.report_mut().map(|report| std::mem::take(&mut report.measured)).unwrap_or_default();
+    let measured = one.take_measured();
     let is_measured = !measured.code.executables.is_empty();
     let mut result = match (one, other) {
         (RunResult::Ended(one), RunResult::Ended(other)) if is_same(&one, &other) => RunResult::Ended(one),

@@ -42,9 +42,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
-use seedbed::Report;
-use seedbed::boundary::HarnessError;
 use seedbed::scenario::ScenarioError;
+use seedbed::{Measured, Report};
 use serde::{Deserialize, Serialize};
 
 use crate::base::exit::BadScenarios;
@@ -83,7 +82,7 @@ pub(crate) struct Run {
 }
 
 /// The result of a run.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum RunResult {
     /// The run ended with a report, passed or failed.
     Ended(Box<Report>),
@@ -111,16 +110,17 @@ pub(crate) enum RunResult {
 }
 
 impl RunResult {
-    fn not_copied(file: PathBuf) -> RunResult {
-        RunResult::NotCopied { why: HarnessError::NotCopied(file.clone()).to_string(), file }
-    }
-
     /// The report, if the run has one.
     pub(crate) fn report_mut(&mut self) -> Option<&mut Report> {
         match self {
             RunResult::Ended(report) | RunResult::Differs { first: report, .. } => Some(report),
             _ => None,
         }
+    }
+
+    /// Removes the measurements from the report. They are empty if there is no report.
+    pub(crate) fn take_measured(&mut self) -> Measured {
+        self.report_mut().map(|report| std::mem::take(&mut report.measured)).unwrap_or_default()
     }
 
     /// The report, for callers that need nothing else.

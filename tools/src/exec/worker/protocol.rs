@@ -7,22 +7,19 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::{self, Read, Write};
 use std::ops::Range;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use bincode::Options;
-use seedbed::Measured;
 use seedbed::boundary::Profile;
 use seedbed::fs::FileSystem;
 use seedbed::host::Executables;
-use seedbed::scenario::Diagnostic;
-use seedbed::{Failure, Report, Reseed};
+use seedbed::{Failure, Measured, Report, Reseed};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::line::TraceLine;
 use super::watchdog::Overrun;
-use super::{Run, Side};
+use super::{Run, RunResult, Side};
 
 /// The maximum size of an encoded value. It is small enough to expose a corrupt length prefix, and large enough for the
 /// setup of a shard, which lists all files of its mounts in about 200 bytes each.
@@ -99,8 +96,10 @@ pub(crate) enum Reply {
         seed: u64,
         /// The duration of the run, in real time.
         took: Duration,
-        /// The outcome of the run.
-        end: End,
+        /// The result of the run.
+        result: RunResult,
+        /// The field `measured` of its report, which serde skips there.
+        measured: Box<Measured>,
         /// Whether the worker ends now, because the run has left state that would change later runs.
         is_last: bool,
     },
@@ -112,21 +111,6 @@ pub(crate) enum Reply {
     Lines(Vec<TraceLine>),
     /// The request failed, for this reason.
     Cannot(String),
-}
-
-/// The outcome of a run that the worker survived.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum End {
-    /// The run has a report. Its field `measured` is sent separately, because serde skips it.
-    Report(Box<Report>, Measured),
-    /// The scenario is wrong.
-    BadScenario(Vec<Diagnostic>),
-    /// The harness failed.
-    Broken(String),
-    /// The host denies what the run needs.
-    Denied(String),
-    /// The run has read this file, whose contents were not copied.
-    NotCopied(PathBuf),
 }
 
 fn encoding() -> impl Options {

@@ -9,13 +9,12 @@ use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
-use seedbed::scenario::ScenarioError;
 use seedbed::{Failure, Report};
 
 use super::death::{self, Death, LastWords};
 use super::line::TraceLine;
 use super::process::{Launch, Received, WorkerProcess};
-use super::protocol::{End, Reply, Request};
+use super::protocol::{Reply, Request};
 use super::serve::RECORDING_FACTOR;
 use super::task::Task;
 use super::watchdog::Overrun;
@@ -143,7 +142,7 @@ impl<'a> Remote<'a> {
         let may_have_leaked = self.made() > 0 && !self.is_retry;
         let received = self.process.as_mut()?.receive(self.launch.blocked_limit(), self.stop);
         let ran = match received {
-            Received::Reply(Reply::Ran { seed, took, end, is_last }) if seed == run.seed => {
+            Received::Reply(Reply::Ran { seed, took, mut result, measured, is_last }) if seed == run.seed => {
                 if is_last {
                     self.process = None;
                 } else if let Some(process) = &mut self.process {
@@ -151,7 +150,10 @@ impl<'a> Remote<'a> {
                     process.longest = process.longest.max(took);
                 }
                 self.protocol_errors = 0;
-                return Some((self.ran(run, end), took));
+                if let Some(report) = result.report_mut() {
+                    report.measured = *measured;
+                }
+                return Some((result, took));
             }
             Received::Stopped => return None,
             Received::Closed => match self.process.take()?.end() {
@@ -204,23 +206,6 @@ impl<'a> Remote<'a> {
             self.since = Instant::now();
         }
         Ok(())
-    }
-
-    fn ran(&self, run: Run, end: End) -> RunResult {
-        match end {
-            End::Report(mut report, measured) => {
-                report.measured = measured;
-                RunResult::Ended(report)
-            }
-            End::Broken(why) => RunResult::Broken(why),
-            End::Denied(why) => RunResult::NoWorker(why),
-            End::NotCopied(file) => RunResult::not_copied(file),
-            End::BadScenario(diagnostics) => {
-                let scenario = &self.tasks[run.scenario].scenario;
-                let error = ScenarioError::new(scenario.draft().source().clone(), diagnostics);
-                RunResult::BadScenario(Box::new(error))
-            }
-        }
     }
 
     /// Discards a worker after a protocol error. Repeated errors end the sweep.

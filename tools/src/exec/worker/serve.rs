@@ -22,7 +22,7 @@ use super::in_process::InProcess;
 use super::limits::memory_in_use;
 use super::output::MARK;
 use super::process::NAME_HANG;
-use super::protocol::{End, Inbox, Reply, Request, Setup, TaskText, send};
+use super::protocol::{Inbox, Reply, Request, Setup, TaskText, send};
 use super::task::Task;
 use super::watchdog::{self, Watchdog};
 use super::{RunResult, Runner, Side};
@@ -225,10 +225,11 @@ fn answer(request: Request, runner: &mut InProcess<'_>, tasks: &[Task<'_>], writ
     match request {
         Request::Setup(_) | Request::Tasks(_) => Reply::Cannot("the worker is already set up".to_owned()),
         Request::Run(run) => {
-            let (ran, took) = runner.run(run).expect("nothing stops a run in this process");
+            let (mut result, took) = runner.run(run).expect("nothing stops a run in this process");
             // Output without a final newline would otherwise be lost, or attributed to the next run.
             let _ = io::stdout().flush();
-            Reply::Ran { seed: run.seed, took, end: end(ran), is_last: seedbed::boundary::is_panic_hook_taken() }
+            let measured = Box::new(result.take_measured());
+            Reply::Ran { seed: run.seed, took, result, measured, is_last: seedbed::boundary::is_panic_hook_taken() }
         }
         Request::Record(run) => runner.record(run).map_or_else(Reply::Cannot, Reply::Hashes),
         Request::Freeze(run) => runner.freeze(run).map_or_else(Reply::Cannot, Reply::Report),
@@ -244,24 +245,13 @@ fn answer(request: Request, runner: &mut InProcess<'_>, tasks: &[Task<'_>], writ
     }
 }
 
-fn end(ran: RunResult) -> End {
-    match ran {
-        RunResult::Ended(mut report) => {
-            let measured = std::mem::take(&mut report.measured);
-            End::Report(report, measured)
-        }
-        RunResult::BadScenario(error) => End::BadScenario(error.diagnostics().to_vec()),
-        RunResult::NoWorker(why) => End::Denied(why),
-        RunResult::NotCopied { file, .. } => End::NotCopied(file),
-        RunResult::Broken(why) | RunResult::Differs { how: why, .. } => End::Broken(why),
-    }
-}
-
 /// The error that is sent instead of a reply that could not be sent.
 fn too_large(reply: &Reply, error: &str) -> Reply {
     let why = format!("the reply cannot be sent: {error}");
     match reply {
-        &Reply::Ran { seed, took, is_last, .. } => Reply::Ran { seed, took, end: End::Broken(why), is_last },
+        &Reply::Ran { seed, took, is_last, .. } => {
+            Reply::Ran { seed, took, result: RunResult::Broken(why), measured: Box::default(), is_last }
+        }
         _ => Reply::Cannot(why),
     }
 }

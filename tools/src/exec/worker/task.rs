@@ -73,7 +73,9 @@ pub(crate) fn run(task: &Task<'_>, seed: u64, options: RunOptions) -> RunResult 
         Ok(Ok(report)) => RunResult::Ended(Box::new(report)),
         Ok(Err(RunError::Scenario(error))) => RunResult::BadScenario(error),
         Ok(Err(RunError::Harness(HarnessError::Host(why)))) => RunResult::NoWorker(why),
-        Ok(Err(RunError::Harness(HarnessError::NotCopied(file)))) => RunResult::not_copied(file),
+        Ok(Err(RunError::Harness(HarnessError::NotCopied(file)))) => {
+            RunResult::NotCopied { why: HarnessError::NotCopied(file.clone()).to_string(), file }
+        }
         Ok(Err(error)) => RunResult::Broken(error.to_string()),
         Err(payload) => RunResult::Broken(format!("the harness panicked: {}", message(payload.as_ref()))),
     }
