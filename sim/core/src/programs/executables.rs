@@ -44,6 +44,17 @@ impl Executables {
         *PROVIDED.lock().unwrap_or_else(PoisonError::into_inner) = self;
     }
 
+    /// Returns the path of a file's copy below [`root`](Executables::root), or `None` if there is no such directory.
+    pub fn copy_of(&self, path: &Path) -> Option<PathBuf> {
+        Some(self.root.as_ref()?.join(path.strip_prefix("/").unwrap_or(path)))
+    }
+
+    /// Returns the original path of a copy below [`root`](Executables::root). Any other path is returned as it is.
+    pub fn original_of(&self, real: &Path) -> PathBuf {
+        let below = self.root.as_ref().and_then(|root| real.strip_prefix(root).ok());
+        below.map_or_else(|| real.to_owned(), |below| Path::new("/").join(below))
+    }
+
     /// Adds one executable to those of this process.
     pub fn add(name: &str, path: &Path) {
         let mut provided = PROVIDED.lock().unwrap_or_else(PoisonError::into_inner);

@@ -20,12 +20,13 @@ pub(crate) use script::MAX_SCRIPTS;
 use seedbed_core::api::node;
 use seedbed_core::devices::disk::{path_from_bytes, path_to_bytes};
 use seedbed_core::observation::occurrence::Watch;
+use seedbed_core::programs::Executables;
 use seedbed_core::world::progress::Busy;
 use seedbed_core::world::{self, Passthrough, fatal};
 use twox_hash::XxHash3_128;
 
 use crate::abi::USER;
-use crate::host::files::{self, Root, to_path, to_text};
+use crate::host::files::{self, to_path, to_text};
 use crate::paths::{lower, mounts};
 use crate::process::{Exe, ExecFile, Loaded, ProcessTree, Spawn, random_words};
 
@@ -76,7 +77,7 @@ impl Invocation {
     pub(crate) fn of_program(tree: &ProcessTree) -> Result<Invocation, LoadError> {
         let program = &tree.program;
         let path = mounts::executable_path(program);
-        let contents = read(&program.root, &program.path)?;
+        let contents = read(&program.host, &program.path)?;
         let named = format!("/{path}");
         let file = ExecFile { path, real: Some(program.path.clone()), contents };
         let bytes = |texts: &[String]| texts.iter().map(|text| text.as_bytes().to_vec()).collect();
@@ -106,7 +107,7 @@ impl Invocation {
     pub(crate) fn linker(&self, tree: &ProcessTree) -> Result<Option<Arc<MappedFile>>, LoadError> {
         let open = |linker: &str| match tree.program.root_directory {
             Some(_) => below_disk(tree, linker).map(|file| file.contents),
-            None => read(&tree.program.root, linker.as_ref()),
+            None => read(&tree.program.host, linker.as_ref()),
         };
         self.exe.file.contents.interpreter()?.map(open).transpose()
     }
@@ -184,9 +185,9 @@ pub(crate) fn watched_functions() -> Option<Rc<Functions>> {
     WATCHED.with(|watched| watched.get_or_init(select).clone())
 }
 
-fn read(root: &Root, path: &Path) -> Result<Arc<MappedFile>, LoadError> {
+fn read(host: &Executables, path: &Path) -> Result<Arc<MappedFile>, LoadError> {
     let unreadable = |error| LoadError::Program(format!("{} cannot be read: {error}", path.display()));
-    match files::open(root, path).map_err(unreadable)? {
+    match files::open(host, path).map_err(unreadable)? {
         Some(file) => file.read().cloned().map_err(unreadable),
         None => Err(LoadError::Program(format!("{} is a directory, expected an executable", path.display()))),
     }
@@ -194,7 +195,7 @@ fn read(root: &Root, path: &Path) -> Result<Arc<MappedFile>, LoadError> {
 
 /// Opens the host's file `real` for execution. Programs see it at `path`, which is normalized and has no links.
 pub(crate) fn of_host(program: &Spawn, path: String, real: PathBuf) -> Result<ExecFile, LoadError> {
-    Ok(ExecFile { path, contents: read(&program.root, &real)?, real: Some(real) })
+    Ok(ExecFile { path, contents: read(&program.host, &real)?, real: Some(real) })
 }
 
 /// The executable that the lower layer has at a path. Its links are followed, since a program looks for its libraries

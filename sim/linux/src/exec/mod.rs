@@ -35,7 +35,7 @@ pub(crate) fn spawn(mut program: Spawn) -> Result<Rc<Process>, LoadError> {
     let mounted = program.mounts.iter().map(|(directory, _)| directory);
     for directory in mounted.chain(&program.root_directory) {
         let missing = |error| format!("cannot mount `{}`: {error}; correct the path", directory.display());
-        files::open(&program.root, directory).map_err(|error| LoadError::Host(missing(error)))?;
+        files::open(&program.host, directory).map_err(|error| LoadError::Host(missing(error)))?;
     }
 
     processor::hide_features(&mut program.env);

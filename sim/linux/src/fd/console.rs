@@ -25,9 +25,10 @@ const MAX_LINE: usize = 16 << 20;
 pub(crate) type Watcher = Rc<dyn Fn(&str, OutputStream)>;
 
 /// What the standard output of a program is used for.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum StdoutUse {
     /// It is a log, which only the trace and the watcher see.
+    #[default]
     Log,
     /// The workload reads the lines too.
     Results,
@@ -36,6 +37,7 @@ pub(crate) enum StdoutUse {
 }
 
 /// The lines that the processes of a program have printed.
+#[derive(Default)]
 pub(crate) struct Console {
     stdout_use: StdoutUse,
     /// The last lines of both streams.
@@ -56,17 +58,7 @@ pub(crate) struct Console {
 
 impl Console {
     pub(crate) fn new(stdout_use: StdoutUse) -> Console {
-        Console {
-            stdout_use,
-            tail: RefCell::default(),
-            heading: RefCell::default(),
-            unread: RefCell::default(),
-            changed: WaitQueue::default(),
-            watcher: RefCell::default(),
-            terminal: Terminal::default(),
-            partial_stdout: RefCell::default(),
-            partial_stderr: RefCell::default(),
-        }
+        Console { stdout_use, ..Console::default() }
     }
 
     fn has_messages(&self, stream: OutputStream) -> bool {

@@ -7,7 +7,7 @@
 //! To *void* a run means to end it with an error of the harness in place of a verdict, because the host is at fault.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::MetadataExt;
@@ -18,52 +18,29 @@ use std::{fs, io};
 use loader::{LoadError, MappedFile};
 use seedbed_core::base::Errno;
 use seedbed_core::devices::disk::{path_from_bytes, path_to_bytes};
+use seedbed_core::programs::Executables;
 use seedbed_core::world::progress::Busy;
 use seedbed_core::world::{self, Passthrough};
 use twox_hash::XxHash3_128;
 
-/// Where the paths of the host are looked up: the fields of [`Executables`](seedbed_core::programs::Executables).
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Root {
-    /// The directory that holds a copy of the host's files, and stands in for `/`.
-    pub copy: Option<PathBuf>,
-    pub directory: PathBuf,
-    pub unread: Arc<BTreeMap<PathBuf, u64>>,
-    pub modified: Arc<BTreeMap<PathBuf, i64>>,
-    pub links: Arc<BTreeMap<PathBuf, PathBuf>>,
-    pub runnable: Arc<BTreeSet<PathBuf>>,
-    pub unlisted: Arc<BTreeSet<PathBuf>>,
+/// The path at which this process opens a file: within the copy, if there is one.
+fn real_path(host: &Executables, path: &Path) -> PathBuf {
+    host.copy_of(path).unwrap_or_else(|| host.directory.join(path))
 }
 
-impl Root {
-    /// The path at which this process opens a file: within the copy, if there is one.
-    fn real(&self, path: &Path) -> PathBuf {
-        match &self.copy {
-            Some(root) => root.join(path.strip_prefix("/").unwrap_or(path)),
-            None => self.directory.join(path),
-        }
+/// Voids the run if the nearest known ancestor of a path is a directory whose entries were not copied. The copy then
+/// cannot tell whether the path exists on the original host.
+fn check_listed(host: &Executables, path: &Path) {
+    if host.unlisted.is_empty() {
+        return;
     }
-
-    /// Voids the run if the nearest known ancestor of a path is a directory whose entries were not copied. The copy
-    /// then cannot tell whether the path exists on the original host.
-    fn check_listed(&self, path: &Path) {
-        if self.unlisted.is_empty() {
+    for ancestor in path.ancestors() {
+        if host.unlisted.contains(ancestor) {
+            return world::host::fail_not_copied(ancestor);
+        }
+        if real_path(host, ancestor).exists() {
             return;
         }
-        for ancestor in path.ancestors() {
-            if self.unlisted.contains(ancestor) {
-                return world::host::fail_not_copied(ancestor);
-            }
-            if self.real(ancestor).exists() {
-                return;
-            }
-        }
-    }
-
-    /// The path by which a program knows a file that was opened below this root.
-    pub(crate) fn original(&self, real: &Path) -> PathBuf {
-        let below = self.copy.as_ref().and_then(|root| real.strip_prefix(root).ok());
-        below.map_or_else(|| real.to_owned(), |below| Path::new("/").join(below))
     }
 }
 
@@ -182,8 +159,8 @@ pub(crate) enum Links {
 }
 
 /// Returns the file to which a path leads, or `None` for a directory.
-pub(crate) fn open(root: &Root, path: &Path) -> io::Result<Option<File>> {
-    match find(root, path, Links::Follow)?.entry {
+pub(crate) fn open(host: &Executables, path: &Path) -> io::Result<Option<File>> {
+    match find(host, path, Links::Follow)?.entry {
         Entry::File(file) => Ok(Some(file)),
         Entry::Directory | Entry::Link(_) => Ok(None),
     }
@@ -192,7 +169,7 @@ pub(crate) fn open(root: &Root, path: &Path) -> io::Result<Option<File>> {
 /// Looks a path up like stat(2), and notes that the run depends on its modification time.
 ///
 /// A run asks the host once for each path, so a file that changes meanwhile stays as the run has first seen it.
-pub(crate) fn status(root: &Root, path: &Path, links: Links) -> Result<Found, Errno> {
+pub(crate) fn status(host: &Executables, path: &Path, links: Links) -> Result<Found, Errno> {
     // Each run has a thread of its own.
     thread_local!(static SEEN: RefCell<BTreeMap<(PathBuf, Links), Result<Found, Errno>>> = RefCell::default());
     let key = (path.to_owned(), links);
@@ -200,10 +177,10 @@ pub(crate) fn status(root: &Root, path: &Path, links: Links) -> Result<Found, Er
         return seen;
     }
 
-    let found = find(root, path, links).map_err(Errno::from);
+    let found = find(host, path, links).map_err(Errno::from);
     if matches!(found, Err(Errno(libc::ENOENT))) {
         let _passthrough = Passthrough::begin();
-        root.check_listed(path);
+        check_listed(host, path);
     }
     world::try_with(|world| {
         if let Ok(found) = &found {
@@ -216,24 +193,24 @@ pub(crate) fn status(root: &Root, path: &Path, links: Links) -> Result<Found, Er
 
 /// Looks a path up, and notes the result for the report. In a replay from a bundle, links and unread files have no
 /// copies, so the lists of the bundle are consulted first.
-fn find(root: &Root, path: &Path, links: Links) -> io::Result<Found> {
+fn find(host: &Executables, path: &Path, links: Links) -> io::Result<Found> {
     let listed = |entry| Found { entry, ..Found::ANCESTOR };
     let mut found = if links == Links::Keep
-        && let Some(target) = root.links.get(path)
+        && let Some(target) = host.links.get(path)
     {
         listed(Entry::Link(target.clone()))
-    } else if let Some(&len) = root.unread.get(path) {
+    } else if let Some(&len) = host.unread.get(path) {
         listed(Entry::File(File { path: Some(path.into()), len, contents: None }))
-    } else if root.unlisted.contains(path) {
+    } else if host.unlisted.contains(path) {
         listed(Entry::Directory)
     } else {
-        look_up(path, &root.real(path), links)?
+        look_up(path, &real_path(host, path), links)?
     };
 
-    if root.copy.is_some() {
+    if host.root.is_some() {
         // The copies of a bundle have the times of their own creation, and an archive may have lost their modes.
-        found.modified = root.modified.get(path).copied().unwrap_or(0);
-        found.is_executable = root.runnable.contains(path);
+        found.modified = host.modified.get(path).copied().unwrap_or(0);
+        found.is_executable = host.runnable.contains(path);
     }
 
     world::try_with(|world| match &found.entry {
@@ -274,25 +251,25 @@ fn look_up(path: &Path, real: &Path, links: Links) -> io::Result<Found> {
 }
 
 /// The names in a directory, sorted.
-pub(crate) fn list(root: &Root, path: &Path) -> io::Result<Vec<String>> {
+pub(crate) fn list(host: &Executables, path: &Path) -> io::Result<Vec<String>> {
     let _passthrough = Passthrough::begin();
-    root.check_listed(path);
-    let real = root.real(path);
+    check_listed(host, path);
+    let real = real_path(host, path);
     let name = |entry: fs::DirEntry| to_text(entry.file_name().as_ref());
     let names = fs::read_dir(&real).and_then(|entries| entries.map(|entry| entry.map(name)).collect());
     let mut names: Vec<String> = names.inspect_err(|error| fail_if_host_error(&real, error))?;
 
     // In a bundle, some entries are only listed, and have no copy in the directory.
     let from = path.to_owned()..;
-    names.extend(names_in(path, root.unread.range(from.clone()).map(|(file, _)| file)));
-    names.extend(names_in(path, root.links.range(from.clone()).map(|(link, _)| link)));
-    names.extend(names_in(path, root.unlisted.range(from)));
+    names.extend(names_in(path, host.unread.range(from.clone()).map(|(file, _)| file)));
+    names.extend(names_in(path, host.links.range(from.clone()).map(|(link, _)| link)));
+    names.extend(names_in(path, host.unlisted.range(from)));
     names.sort_unstable();
     names.dedup();
 
     // The run depends on these names. Looking each one up notes it, so that a bundle will have it.
     for name in &names {
-        _ = status(root, &path.join(to_path(name)), Links::Keep);
+        _ = status(host, &path.join(to_path(name)), Links::Keep);
     }
     Ok(names)
 }

@@ -60,7 +60,7 @@ pub(super) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Re
     }
 
     let real = mounted.or_else(|| path.starts_with('/').then(|| to_path(path)));
-    match real.map(|real| files::open(thread.process.root(), &real)) {
+    match real.map(|real| files::open(&thread.process.program().host, &real)) {
         Some(Ok(Some(file))) => Ok(Resolved::File(ReadOnly::library(path, file)?)),
         Some(Ok(None)) => Ok(directory(path)),
         // A directory that only the node has must be found too. The linker never again searches a directory that it

@@ -96,7 +96,7 @@ pub(super) fn add_target(tree: &ProcessTree, link: &str, real_link: &Path, targe
     let real = if has_same_path { Path::new("/").join(to_path(&at)) } else { real };
 
     let is_new = real_path(tree, &at).is_none() && mounts::real_path(&tree.program, &at).is_none();
-    if is_new && files::status(&tree.program.root, &real, Links::Keep).is_ok() {
+    if is_new && files::status(&tree.program.host, &real, Links::Keep).is_ok() {
         add(tree, &at, &real);
     }
 }
@@ -125,7 +125,7 @@ pub(super) fn find(tree: &ProcessTree, path: &str) -> Option<Result<Found>> {
     // An ancestor of a mount must appear as a directory. As a link, it would lead away from the mount.
     let links =
         if path.is_empty() || mounts::is_above_given(&tree.program, path) { Links::Follow } else { Links::Keep };
-    match files::status(&tree.program.root, &real, links) {
+    match files::status(&tree.program.host, &real, links) {
         Ok(found) => {
             if let Entry::Link(target) = &found.entry {
                 add_target(tree, path, &real, target);
@@ -157,7 +157,7 @@ pub(super) fn look_up(tree: &ProcessTree, path: &str) -> Option<Result<Resolved>
 /// may not expect other files beside it.
 pub(super) fn names(tree: &ProcessTree, directory: &str) -> Vec<String> {
     let program = &tree.program;
-    let listed = real_path(tree, directory).and_then(|real| files::list(&program.root, &real).ok());
+    let listed = real_path(tree, directory).and_then(|real| files::list(&program.host, &real).ok());
     let mut names = listed.unwrap_or_default();
     if !directory.is_empty() || !program.overlays.is_empty() {
         names.extend(tree.lower.borrow().iter().filter_map(|(at, _)| next_name(at, directory).map(str::to_owned)));

@@ -46,7 +46,7 @@ pub(crate) fn executable_path(program: &Spawn) -> String {
 /// `/lib`, so that a run does not depend on where it is.
 pub(super) fn path_of_mapped(program: &Spawn, real: &Path) -> String {
     // A mount may have a relative path. That begins at the working directory, or in a bundle at the root of the copy.
-    let base = if program.root.copy.is_some() { Path::new("/") } else { &program.root.directory };
+    let base = if program.host.root.is_some() { Path::new("/") } else { &program.host.directory };
     let as_relative = real.strip_prefix(base).ok().and_then(|relative| visible_path(program, relative));
     let visible = as_relative.or_else(|| visible_path(program, real));
     let in_lib = || format!("lib/{}", to_text(real.file_name().unwrap_or_default().as_ref()));
@@ -58,7 +58,7 @@ pub(super) fn path_of_mapped(program: &Spawn, real: &Path) -> String {
 pub(crate) fn command_line(program: &Spawn) -> Vec<String> {
     let path = to_path(&format!("/{}", executable_path(program)));
     let is_searched = lower::PATH.split(':').any(|directory| path.parent() == Some(directory.as_ref()));
-    let name_exists = || files::open(&program.root, &program.path.with_file_name(&program.name)).is_ok();
+    let name_exists = || files::open(&program.host, &program.path.with_file_name(&program.name)).is_ok();
     let is_named_by_path = !is_searched && (relocation(program).is_some() || name_exists());
     let first = if is_named_by_path {
         to_text(&path.with_file_name(&program.name))
@@ -74,7 +74,7 @@ pub(crate) fn command_line(program: &Spawn) -> Vec<String> {
 /// The file of an executable that has been loaded. Its modification time is 0, since the real one changes with each
 /// build.
 pub(super) fn executable(program: &Spawn, path: &str, real: &Path) -> Result<Resolved> {
-    let file = files::open(&program.root, real)?.expect("the executable was loaded");
+    let file = files::open(&program.host, real)?.expect("the executable was loaded");
     Ok(Resolved::File(ReadOnly::of_host(path, file, MODE, 0)))
 }
 
@@ -85,7 +85,7 @@ pub(super) fn find(tree: &ProcessTree, path: &str) -> Option<Result<Found>> {
     // The host's path of a mount may itself be a link. And a link above another mount would lead away from that mount.
     let is_mount_point = program.mounts.iter().any(|(_, at)| normalize(at) == path);
     let links = if is_mount_point || is_above_given(program, path) { Links::Follow } else { Links::Keep };
-    let found = files::status(&program.root, &real, links);
+    let found = files::status(&program.host, &real, links);
     if let Ok(Found { entry: Entry::Link(target), .. }) = &found {
         lower::add_target(tree, path, &real, target);
     }
@@ -122,7 +122,7 @@ pub(super) fn is_above_given(program: &Spawn, path: &str) -> bool {
 
 /// The entries of a mounted directory, and those of any directory that lead to something that the program was given.
 pub(super) fn names(program: &Spawn, directory: &str) -> Result<Vec<String>> {
-    let listed = real_path(program, directory).map(|real| files::list(&program.root, &real));
+    let listed = real_path(program, directory).map(|real| files::list(&program.host, &real));
     let mut names = listed.transpose()?.unwrap_or_default();
     names.extend(given(program).filter_map(|path| next_name(&path, directory).map(str::to_owned)));
     if relocation(program).is_some_and(|at| at == directory) {

@@ -54,7 +54,6 @@ use crate::fd::directory::Directory;
 use crate::fd::locks::RecordLocks;
 use crate::fd::table::{Descriptor, Descriptors};
 use crate::fd::{Object, OpenFile, inotify};
-use crate::host::files::Root;
 
 /// How a process has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -121,10 +120,6 @@ impl Process {
     /// The name of what it is executing.
     pub(crate) fn name(&self) -> Rc<str> {
         self.exe.borrow().name.clone()
-    }
-
-    pub(crate) fn root(&self) -> &Root {
-        &self.program().root
     }
 
     #[inline]

@@ -3,8 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use seedbed_core::programs::Executables;
+
 use crate::fd::console::StdoutUse;
-use crate::host::files;
 
 /// What a program is started with.
 #[derive(Clone, Debug, Default)]
@@ -13,7 +14,7 @@ pub(crate) struct Spawn {
     pub name: String,
     /// The executable on the host, and where all paths of the host are looked up.
     pub path: PathBuf,
-    pub root: files::Root,
+    pub host: Executables,
     pub args: Vec<String>,
     /// `NAME=VALUE`.
     pub env: Vec<String>,

@@ -1,6 +1,5 @@
 //! Starting a program on a node.
 
-use std::collections::BTreeMap;
 use std::future::pending;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -19,7 +18,6 @@ use super::executable::file_name;
 use crate::abi::INIT;
 use crate::abi::signal::{SigInfo, set_of};
 use crate::exec;
-use crate::host::files::Root;
 use crate::monitor::{assertions, failures};
 use crate::paths::lower;
 use crate::process::{ExitStatus, Process, Spawn};
@@ -274,22 +272,20 @@ impl Program {
         if !world::with(|world| world.kernel.current.alive) {
             return Child(None);
         }
-        let Executables { paths, directory, root, unread, modified, links, runnable, unlisted } =
-            Executables::provided();
-        self.0.root = Root { copy: root, directory, unread, modified, links, runnable, unlisted };
+        self.0.host = Executables::provided();
         self.0.allows_panics |= world::with(|world| world.node(world.kernel.here()).allows_panics);
         let name = self.0.name.clone();
-        let process = self.find_executables(&paths).and_then(|()| exec::spawn(self.0));
+        let process = self.find_executables().and_then(|()| exec::spawn(self.0));
         Child(loaded_or_fail(&name, process))
     }
 
     /// Replaces the names of the executables by their paths on the host. Those of a root directory are found later.
-    fn find_executables(&mut self, declared: &BTreeMap<String, PathBuf>) -> Result<(), LoadError> {
+    fn find_executables(&mut self) -> Result<(), LoadError> {
         let program = &mut self.0;
         if program.root_directory.is_some() {
             return Ok(());
         }
-        let find = |name: &PathBuf| match declared.get(&*name.to_string_lossy()) {
+        let find = |name: &PathBuf| match program.host.paths.get(&*name.to_string_lossy()) {
             Some(path) => Some(path.clone()),
             None if name.is_absolute() => Some(name.clone()),
             None => None,
@@ -320,13 +316,7 @@ fn add_installed_to_path(program: &mut Spawn) {
 
 /// Returns the process that was started, or fails the run if the program could not be loaded.
 fn loaded_or_fail(name: &str, result: Result<Rc<Process>, LoadError>) -> Option<Rc<Process>> {
-    match result {
-        Ok(process) => Some(process),
-        Err(why) => {
-            fail_to_load(name, why);
-            None
-        }
-    }
+    result.map_err(|why| fail_to_load(name, why)).ok()
 }
 
 fn fail_to_load(name: &str, why: LoadError) {

@@ -50,14 +50,13 @@ fn seen<'a>(all: &'a mut BTreeMap<PathBuf, Seen>, path: &Path) -> &'a mut Seen {
 
 /// The files that the workers of a command use.
 pub(super) struct Watched {
-    /// The directory of a bundle that stands for `/`.
-    root: Option<PathBuf>,
+    executables: Executables,
 }
 
 impl Watched {
     /// Records the versions of the executables before the first run, which may die before it can report its files.
     pub(super) fn new(executables: &Executables) -> Watched {
-        let watched = Watched { root: executables.root.clone() };
+        let watched = Watched { executables: executables.clone() };
         let mut all = SEEN.lock().unwrap_or_else(PoisonError::into_inner);
         for path in executables.paths.values() {
             seen(&mut all, &watched.real(path));
@@ -65,9 +64,9 @@ impl Watched {
         watched
     }
 
-    /// The file that runs actually read for `path`, which is its copy if there is a `root`.
+    /// The file that runs actually read for `path`, which is its copy if there is one.
     fn real(&self, path: &Path) -> PathBuf {
-        self.root.as_ref().map_or_else(|| path.to_owned(), |root| root.join(path.strip_prefix("/").unwrap_or(path)))
+        self.executables.copy_of(path).unwrap_or_else(|| path.to_owned())
     }
 
     /// Checks the files after a run. That includes the files of earlier runs, since a run does not report a file that

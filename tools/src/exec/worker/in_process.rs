@@ -1,11 +1,10 @@
 //! The runner that makes runs in the calling process. Every worker uses it, and so does a command that has no workers.
 
 use std::ops::Range;
-use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use seedbed::host::{CodeMeter, Executables, ReachedCode};
+use seedbed::host::{CodeMeter, Executables};
 use seedbed::trace::{Kind, Record, Recorder};
 use seedbed::{Report, RunOptions, Snapshots};
 use twox_hash::XxHash3_64;
@@ -35,15 +34,6 @@ impl<'a> InProcess<'a> {
     }
 }
 
-/// Replaces the paths of copied executables by the paths of their originals, which are the same for all shards.
-fn name_originals(code: &mut ReachedCode) {
-    for blocks in code.executables.values_mut() {
-        if let Some(below) = Executables::provided().root.and_then(|root| blocks.path.strip_prefix(root).ok()) {
-            blocks.path = Path::new("/").join(below);
-        }
-    }
-}
-
 impl Runner for InProcess<'_> {
     fn run(&mut self, run: Run) -> Option<(RunResult, Duration)> {
         let began = Instant::now();
@@ -56,7 +46,10 @@ impl Runner for InProcess<'_> {
             report.programs.files.unread.clear();
             report.programs.files.modified.clear();
             report.programs.files.links.clear();
-            name_originals(&mut report.measured.code);
+            // Unlike the paths of copies, those of the originals are the same for all shards.
+            for blocks in report.measured.code.executables.values_mut() {
+                blocks.path = Executables::provided().original_of(&blocks.path);
+            }
         }
         Some((ran, began.elapsed()))
     }

@@ -50,7 +50,7 @@ fn code_map(hash: &str, path: &Path, store: Store<'_>) -> Result<CodeMap> {
         return Ok(map);
     }
     // On a cluster, the programs run from copies.
-    let copy = Executables::provided().root.map(|root| root.join(path.strip_prefix("/").unwrap_or(path)));
+    let copy = Executables::provided().copy_of(path);
     let map = programs::code_map(copy.as_deref().unwrap_or(path)).context("cannot read its symbols")?;
     ensure!(map.hash == hash, "expected the hash {hash}, found {}; restore the file that was swept", map.hash);
     if let Store::Shard(directory) = store {

@@ -300,7 +300,7 @@ fn maps(thread: &Thread) -> String {
                     // It is a file of the node, so this is already the path that the program knows.
                     name.to_string()
                 } else {
-                    mounts::path_of_mapped(program, &program.root.original(path))
+                    mounts::path_of_mapped(program, &program.host.original_of(path))
                 };
                 (range.start.wrapping_sub(*origin), name)
             }
