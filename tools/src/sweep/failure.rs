@@ -96,8 +96,9 @@ pub(crate) struct Example {
 }
 
 /// Converts a bug of the totals to its reported form, which names scenarios by their paths instead of their indices.
-pub(super) fn failure(system: String, identity: String, bug: Bug, scenarios: &[Swept]) -> Failure {
+pub(super) fn failure(system: String, identity: String, bug: Bug, repeats: bool, scenarios: &[Swept]) -> Failure {
     let path = |scenario: usize| scenarios[scenario].path.clone();
+    let example = |(seed, scenario)| Example { scenario: path(scenario), seed };
     let best = bug.best;
     Failure {
         // The virtual time of a process's death is unknown.
@@ -113,13 +114,9 @@ pub(super) fn failure(system: String, identity: String, bug: Bug, scenarios: &[S
         events: best.events,
         explanation: best.explanation,
         scenarios: bug.scenarios.into_iter().map(|(scenario, count)| (path(scenario), count)).collect(),
-        examples: bug
-            .examples
-            .iter()
-            .map(|(seed, scenario)| Example { scenario: path(*scenario), seed: *seed })
-            .collect(),
-        repeats: true,
-        file_systems: bug.file_systems,
+        examples: bug.examples.into_iter().map(example).collect(),
+        repeats,
+        file_systems: bug.file_systems.filter(|_| repeats),
         bundle: None,
         minimal: None,
     }

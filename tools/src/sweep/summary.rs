@@ -264,9 +264,7 @@ impl Summary {
         bugs.sort_by_key(|(_, bug)| (bug.best.scenario, bug.best.seed));
         let failures = bugs.into_iter().map(|((system, identity), bug)| {
             let repeats = !totals.unrepeated.contains(&(bug.best.scenario, bug.best.seed));
-            let failure = failure(system, identity, bug, swept);
-            let file_systems = if repeats { failure.file_systems } else { None };
-            Failure { repeats, file_systems, ..failure }
+            failure(system, identity, bug, repeats, swept)
         });
 
         let drifted = totals.drifted.into_iter().map(|(scenario, found)| Drift {

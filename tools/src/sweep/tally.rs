@@ -178,9 +178,8 @@ impl<'a> Tally<'a> {
 
         let expect = &subject.loaded.expect;
         totals.counters.add_run(run.scenario, &super::expect::rated_failures(expect, report));
-        totals
-            .never
-            .extend(report.programs.missed_probes.iter().filter(|probe| !expect.is_unreachable(&probe.name)).cloned());
+        let missed = report.programs.missed_probes.iter().filter(|probe| !expect.is_unreachable(&probe.name));
+        totals.never.extend(missed.cloned());
         totals.unexercised.add_run(subject.loaded.entry, report);
         for text in &report.warnings {
             totals.warnings.insert(Warning { system: report.system.clone(), text: text.clone() });

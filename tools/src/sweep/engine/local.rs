@@ -60,14 +60,6 @@ struct Attempt {
     errors: Vec<anyhow::Error>,
 }
 
-/// The totals that earlier attempts have left.
-enum Saved {
-    /// The shard has runs left to make.
-    Unfinished(Totals),
-    /// The shard has ended.
-    Ended(Totals),
-}
-
 impl Local<'_> {
     /// Makes the runs that the results directory does not have yet, and writes the bundles.
     ///
@@ -80,8 +72,9 @@ impl Local<'_> {
             self.say("without --results this shard is not saved, and cannot be merged\n");
         }
         let Attempt { totals, is_interrupted, errors } = match self.saved()? {
-            Saved::Ended(totals) => Attempt { totals, is_interrupted: false, errors: Vec::new() },
-            Saved::Unfinished(totals) => self.attempt(totals)?,
+            State::Ended(totals) => Attempt { totals, is_interrupted: false, errors: Vec::new() },
+            State::Partial(totals) => self.attempt(totals)?,
+            State::Missing | State::Damaged(_) => self.attempt(Totals::new(self.definition))?,
         };
 
         let mut summary = Summary::new(self.definition, self.shard, totals);
@@ -105,21 +98,18 @@ impl Local<'_> {
         self.batch.observer.say(text);
     }
 
-    /// Loads the totals of earlier attempts. They are empty if there are none, or if their file is damaged.
-    fn saved(&self) -> Result<Saved> {
-        let index = self.part().index;
-        let none = Saved::Unfinished(Totals::new(self.definition));
-        let Some(directory) = self.directory else { return Ok(none) };
-        let (note, saved) = match directory.load(index)? {
-            State::Missing => (String::new(), none),
+    /// Loads the totals of earlier attempts, and removes their file if it is damaged.
+    fn saved(&self) -> Result<State<Totals>> {
+        let Some(directory) = self.directory else { return Ok(State::Missing) };
+        let saved = directory.load(self.part().index)?;
+        let note = match &saved {
+            State::Missing => String::new(),
             State::Damaged(why) => {
-                directory.discard(index)?;
-                (format!(": they are damaged ({why}), so all runs are repeated"), none)
+                directory.discard(self.part().index)?;
+                format!(": they are damaged ({why}), so all runs are repeated")
             }
-            State::Partial(totals) => {
-                (format!(": resuming after {}", text::count(totals.made(), "run")), Saved::Unfinished(totals))
-            }
-            State::Ended(totals) => (": all runs are already complete".to_owned(), Saved::Ended(totals)),
+            State::Partial(totals) => format!(": resuming after {}", text::count(totals.made(), "run")),
+            State::Ended(_) => ": all runs are already complete".to_owned(),
         };
         self.say(&format!("results in {}{note}\n", directory.quoted()));
         Ok(saved)

@@ -85,11 +85,8 @@ fn systems(summary: &Summary) -> BTreeMap<String, System> {
     // A scenario whose runs all tested nothing is left out, like one that did not run.
     for row in summary.scenarios.iter().filter(|row| row.counts.runs > row.vacuous_runs()) {
         let is_alone = !summary.scenarios.iter().any(|other| other.system == row.system && other.path != row.path);
-        systems
-            .entry(row.system.clone())
-            .or_default()
-            .scenarios
-            .insert(row.path.clone(), record_scenario(row, is_alone));
+        let system = systems.entry(row.system.clone()).or_default();
+        system.scenarios.insert(row.path.clone(), record_scenario(row, is_alone));
     }
     for (name, system) in &mut systems {
         system.metrics = metrics(&summary.systems[name].metrics);
