@@ -61,13 +61,8 @@ impl Descriptors {
 
     /// The descriptors that have `FD_CLOEXEC`.
     pub(crate) fn closing_on_exec(&self) -> Vec<Fd> {
-        let mut closing = Vec::new();
-        for (number, entry) in (0..).zip(&self.entries) {
-            if entry.as_ref().is_some_and(|descriptor| descriptor.closes_on_exec) {
-                closing.push(Fd(number));
-            }
-        }
-        closing
+        let entries = (0..).zip(&self.entries);
+        entries.filter_map(|(number, entry)| entry.as_ref()?.closes_on_exec.then_some(Fd(number))).collect()
     }
 
     /// Checks the table, and the files in it.

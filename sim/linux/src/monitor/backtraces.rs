@@ -75,7 +75,7 @@ pub(super) fn describe_threads(process: &Process) -> String {
         backtrace: String,
     }
 
-    let goroutines = goroutines::describe(process);
+    let goroutines = goroutines::describe(goroutines::all(process));
     let mut threads = process.threads();
     if !goroutines.is_empty() && !process.is_stopped() {
         let idles = |call| matches!(call, Sysno::futex | Sysno::nanosleep | Sysno::epoll_wait | Sysno::epoll_pwait);

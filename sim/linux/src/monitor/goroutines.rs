@@ -75,13 +75,8 @@ fn grouped(goroutines: Vec<Goroutine>) -> Vec<Goroutines> {
     groups
 }
 
-/// The goroutines as a part of an explanation; nothing for a program in another language.
-pub(super) fn describe(process: &Process) -> String {
-    describe_some(all(process))
-}
-
-/// As [`describe`], for these goroutines.
-pub(super) fn describe_some(goroutines: Vec<Goroutine>) -> String {
+/// Describes these goroutines, as a part of an explanation.
+pub(super) fn describe(goroutines: Vec<Goroutine>) -> String {
     let describe = |group: &Goroutines| format!("\n  {}\n    {}", group.title(), group.lines().join("\n    "));
     grouped(goroutines).iter().take(MAX_LISTED).map(describe).collect()
 }

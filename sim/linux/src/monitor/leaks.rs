@@ -100,6 +100,6 @@ fn describe(leaked: Vec<Goroutine>, elapsed: Duration) -> String {
         1 => ("a goroutine".to_owned(), "is"),
         count => (format!("{count} goroutines"), "are"),
     };
-    let stacks = goroutines::describe_some(leaked);
+    let stacks = goroutines::describe(leaked);
     format!("leaked {count}, which {verb} still blocked {} after its end{stacks}", rounded(elapsed))
 }

@@ -13,6 +13,7 @@ use crate::fd::console::Console;
 use crate::fd::pipe::PipeEnd;
 
 /// What the processes of one program share.
+#[derive(Default)]
 pub(crate) struct ProcessTree {
     pub program: Spawn,
     pub console: Rc<Console>,
@@ -37,18 +38,9 @@ pub(crate) struct ProcessTree {
 
 impl ProcessTree {
     pub(crate) fn new(program: Spawn) -> Rc<ProcessTree> {
-        Rc::new(ProcessTree {
-            console: Rc::new(Console::new(program.stdout_use())),
-            test: program.is_test.then(TestState::default),
-            program,
-            input: RefCell::default(),
-            output: RefCell::default(),
-            main: RefCell::default(),
-            sent_by_faults: Cell::default(),
-            progress: Cell::default(),
-            lower: RefCell::default(),
-            members: RefCell::default(),
-        })
+        let console = Rc::new(Console::new(program.stdout_use()));
+        let test = program.is_test.then(TestState::default);
+        Rc::new(ProcessTree { program, console, test, ..ProcessTree::default() })
     }
 
     /// The processes that have not ended, oldest first.

@@ -23,7 +23,7 @@ use crate::fd::device::Device;
 use crate::fd::stream::StreamKind;
 use crate::fd::stream::{CallingThread, Pollable, Stream};
 use crate::paths::linker::PRELOADED;
-use crate::paths::{below, mounts};
+use crate::paths::{below, mounts, path_of_descriptor};
 use crate::process::{Process, Thread};
 use crate::time::cpu_time;
 
@@ -240,10 +240,8 @@ pub(super) fn names(thread: &Thread, directory: &str) -> Vec<String> {
 fn describe_descriptor(thread: &Thread, fd: Fd) -> Option<String> {
     let file = thread.file(fd).ok()?;
     Some(match &file.object {
-        Object::Regular(regular) => format!("/{}", regular.file.current_path()),
+        Object::Regular(_) | Object::ReadOnly(_) | Object::Directory(_) => path_of_descriptor(thread, fd)?,
         Object::Memory(memory) => memory.path.clone(),
-        Object::ReadOnly(read_only) => format!("/{}", read_only.path),
-        Object::Directory(directory) => format!("/{}", directory.path().ok()?),
         // Programs see each inode number plus one: see `abi::stat::inode_number`.
         Object::Socket(_) => format!("socket:[{}]", file.anonymous_inode() + 1),
         Object::Stream(stream) => match stream.kind() {
