@@ -149,25 +149,18 @@ impl<'a> Entry<'a> {
     ///
     /// The first unknown name, with a suggestion.
     pub(crate) fn check_planted(&self, names: &[String]) -> anyhow::Result<()> {
-        let description = &self.description;
-        match names.iter().find(|name| self.planted_info(name).is_none()) {
-            None => Ok(()),
-            Some(name) => {
-                let own = self.all_planted().map(|planted| planted.name.as_str());
-                let title = format!("`{}` has no planted bug `{name}`", description.name);
-                Err(BadInput::error(title, suggest_planted(name, own)))
-            }
-        }
+        let Some(name) = names.iter().find(|name| self.planted_info(name).is_none()) else { return Ok(()) };
+        let own = self.all_planted().map(|planted| planted.name.as_str());
+        let title = format!("`{}` has no planted bug `{name}`", self.description.name);
+        Err(BadInput::error(title, suggest_planted(name, own)))
     }
 
     /// Checks the system's own declarations of the planted bugs in `names`.
     fn check_declared(&self, names: &[String]) -> anyhow::Result<()> {
         let infos = self.description.planted.iter().filter(|bug| names.contains(&bug.name));
         let mut errors = infos.flat_map(|info| info.errors(&self.description));
-        match errors.next() {
-            Some(error) => Err(BadInput::error(error, format!("see how `{}` declares it", self.description.name))),
-            None => Ok(()),
-        }
+        let Some(error) = errors.next() else { return Ok(()) };
+        Err(BadInput::error(error, format!("see how `{}` declares it", self.description.name)))
     }
 
     /// The planted bug or the mutation of that name.

@@ -147,7 +147,7 @@ impl Judge<'_> {
 
     /// Runs candidates until one is accepted, and returns its index and its report.
     fn judge_batch(&mut self, batch: &[Candidate<'_>], world: Option<&str>) -> Result<Option<(usize, Report)>> {
-        let tasks: Vec<Task<'_>> = batch.iter().map(|it| self.task(it.case, &it.scenario)).collect();
+        let tasks: Vec<Task<'_>> = batch.iter().map(|it| self.task(it.case, it.scenario.clone())).collect();
         let runs: Vec<Run> =
             batch.iter().enumerate().map(|(scenario, it)| Run { scenario, seed: it.case.seed }).collect();
         let mut found = None;
@@ -199,8 +199,7 @@ impl Judge<'_> {
         let mut tasks = Vec::new();
         let mut runs = Vec::new();
         for (index, case) in cases.iter().enumerate() {
-            let scenario = self.scenario(case)?;
-            tasks.push(self.task(case, &scenario));
+            tasks.push(self.task(case, self.scenario(case)?));
             runs.extend(offsets.clone().map(|offset| Run { scenario: index, seed: case.seed.wrapping_add(offset) }));
         }
         self.batch.run(&tasks, &runs, |nth, report| {
@@ -220,8 +219,7 @@ impl Judge<'_> {
     ///
     /// If the run cannot be made.
     pub(crate) fn observations(&self, case: &Case) -> Result<Observations> {
-        let scenario = self.scenario(case)?;
-        let observations = self.batch.with_runner(&[self.task(case, &scenario)], |runner| {
+        let observations = self.batch.with_runner(&[self.task(case, self.scenario(case)?)], |runner| {
             Observations::of(Run { scenario: 0, seed: case.seed }, runner, &self.entry.description.ops)
         });
         // After an interruption nothing is tried any more.
@@ -251,7 +249,7 @@ impl Judge<'_> {
         (text, hash)
     }
 
-    fn task(&self, case: &Case, scenario: &Scenario) -> Task<'_> {
-        Task::new(scenario.clone(), self.entry.system, case.planted.clone())
+    fn task(&self, case: &Case, scenario: Scenario) -> Task<'_> {
+        Task::new(scenario, self.entry.system, case.planted.clone())
     }
 }

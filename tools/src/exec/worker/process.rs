@@ -95,8 +95,7 @@ impl Launch {
     ) -> Result<Launch> {
         let program = build::running()?;
         let text = |task: &Task<'_>| TaskText {
-            path: task.scenario.path().to_owned(),
-            scenario: task.scenario.source().to_owned(),
+            source: task.scenario.draft().source().clone(),
             planted: task.planted.clone(),
             reseed: task.reseed,
             model: task.model,

@@ -13,6 +13,7 @@ use bincode::Options;
 use seedbed::boundary::Profile;
 use seedbed::fs::FileSystem;
 use seedbed::host::Executables;
+use seedbed::scenario::Source;
 use seedbed::{Failure, Measured, Report, Reseed};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -43,10 +44,8 @@ pub(crate) struct Setup {
 /// A task, as text.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct TaskText {
-    /// The path of the file, as shown in errors.
-    pub path: String,
-    /// The text of the scenario.
-    pub scenario: String,
+    /// The path and the text of the scenario.
+    pub source: Source,
     /// The planted bugs that are on.
     pub planted: Vec<String>,
     /// See [`Task::reseed`](super::task::Task::reseed).

@@ -89,7 +89,7 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
     let mut needs_confinement = !setup.executables.paths.is_empty();
     while let Some(Request::Tasks(texts)) = requests.next() {
         snapshots.set_cancelled(false);
-        let tasks = match parse_tasks(&texts, registry) {
+        let tasks = match parse_tasks(texts, registry) {
             Ok(tasks) => tasks,
             Err(error) => {
                 let _ = reply(&Reply::Cannot(format!("{error:#}")));
@@ -201,20 +201,13 @@ fn read_requests(mut inbox: Inbox, stream: UnixStream, snapshots: Arc<Snapshots>
     requests
 }
 
-fn parse_tasks<'a>(texts: &[TaskText], registry: &'a Registry<'_>) -> Result<Vec<Task<'a>>> {
-    let task = |text: &TaskText| {
-        let scenario = Scenario::parse(&text.path, &text.scenario)?;
+fn parse_tasks<'a>(texts: Vec<TaskText>, registry: &'a Registry<'_>) -> Result<Vec<Task<'a>>> {
+    let task = |TaskText { source, planted, reseed, model, lossless }| {
+        let scenario = Scenario::parse(source.path(), source.text())?;
         let entry = registry.of(scenario.draft()).context("the worker does not have the parent's systems")?;
-        Ok(Task {
-            scenario,
-            system: entry.system,
-            planted: text.planted.clone(),
-            reseed: text.reseed,
-            model: text.model,
-            lossless: text.lossless,
-        })
+        Ok(Task { scenario, system: entry.system, planted, reseed, model, lossless })
     };
-    texts.iter().map(task).collect()
+    texts.into_iter().map(task).collect()
 }
 
 fn answer(request: Request, runner: &mut InProcess<'_>, tasks: &[Task<'_>], writers: &Writers) -> Reply {
