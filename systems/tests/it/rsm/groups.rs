@@ -141,7 +141,6 @@ const SCENARIO: &str = r#"
 
 fn counters(seed: u64, planted: &[&str]) -> Report {
     let scenario = Scenario::parse("counters.toml", SCENARIO).unwrap_or_else(|error| panic!("{error}"));
-    let planted = planted.iter().map(|&name| name.to_owned()).collect();
     let options = RunOptions::default().planted(planted);
     run(&Counters, &scenario, seed, options).unwrap_or_else(|error| panic!("{error}"))
 }
