@@ -152,7 +152,7 @@ fn snapshots<S: System>(m: &mut Manifest<S>) {
     m.planted("raft.snapshot-acked-before-sync")
         .breaks(["durability"])
         .found_by("lagging-follower", 14)
-        .found_by("swarm", 130);
+        .found_by("swarm", 450);
     m.planted("raft.snapshot-forgets-term")
         .breaks(["always:raft.reads-after-own-commit", "log-matching", "durability", "liveness"])
         .found_by("restarts", 17)
