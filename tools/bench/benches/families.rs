@@ -145,12 +145,12 @@ fn main() {
         for clients in [5, 20, 50] {
             for loss in [0, 20, 40, 60] {
                 let (family, mut both) = (Family { clients, loss, each: 10 }, Both::default());
-                visit(model, family, histories, &mut both);
+                visit(model, family, 0..histories, &mut both);
                 let ((ours, ours_ms), (theirs, theirs_ms)) = (both.ours.summary(), both.theirs.summary());
                 let mut promised = String::new();
                 if clients <= 20 && loss <= 40 {
                     let (all, mut decided) = (20 * histories, Decided(0));
-                    visit(model, family, all, &mut decided);
+                    visit(model, family, 0..all, &mut decided);
                     promised = format!("   {:7} of {all}", decided.0);
                     missed.extend((100 * decided.0 < 99 * all).then_some((model, family)));
                 }
