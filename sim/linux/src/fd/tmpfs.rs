@@ -181,7 +181,13 @@ impl Tmpfs {
     fn take_subtree(&self, name: &str) -> Vec<(String, Rc<MemoryFile>)> {
         let suffixes = self.descendants(name).into_iter().map(|below| format!("/{below}")).chain([String::new()]);
         let mut names = self.names.borrow_mut();
-        suffixes.filter_map(|suffix| names.remove(&format!("{name}{suffix}")).map(|file| (suffix, file))).collect()
+        let mut subtree = Vec::new();
+        for suffix in suffixes {
+            if let Some(file) = names.remove(&format!("{name}{suffix}")) {
+                subtree.push((suffix, file));
+            }
+        }
+        subtree
     }
 }
 

@@ -316,7 +316,13 @@ fn add_installed_to_path(program: &mut Spawn) {
 
 /// Returns the process that was started, or fails the run if the program could not be loaded.
 fn loaded_or_fail(name: &str, result: Result<Rc<Process>, LoadError>) -> Option<Rc<Process>> {
-    result.map_err(|why| fail_to_load(name, why)).ok()
+    match result {
+        Ok(process) => Some(process),
+        Err(why) => {
+            fail_to_load(name, why);
+            None
+        }
+    }
 }
 
 fn fail_to_load(name: &str, why: LoadError) {
