@@ -70,16 +70,6 @@ fn is_of_setup(path: &str) -> bool {
     }
 }
 
-/// The name of the random stream for the draw at a key path. That is the path itself, except for two keys whose streams
-/// have fixed names, on which the recorded seeds depend.
-fn stream_name(path: &str) -> &str {
-    match path {
-        "run.failpoints" => "run.failpoints",
-        "swarm.crash_states" => "swarm.crash_points",
-        _ => path,
-    }
-}
-
 impl Choices {
     /// These choices for a scenario in which so many seeds share their setup.
     pub(super) fn sharing(self, seeds_per_setup: u64) -> Choices {
@@ -93,7 +83,7 @@ impl Choices {
 
     pub(super) fn draw(self, path: &str) -> Draw {
         match self {
-            Choices::Seed(seed) => Seed(seed).key(Purpose::Scenario, stream_name(path)).draw(0, 0),
+            Choices::Seed(seed) => Seed(seed).key(Purpose::Scenario, path).draw(0, 0),
             Choices::Shared { seed, setup } => Choices::Seed(if is_of_setup(path) { setup } else { seed }).draw(path),
             Choices::Pass(n) => [LOW, HIGH][n % 2],
             Choices::Corner(seed) => match Corner::of(seed) {
