@@ -15,13 +15,14 @@ pub struct Executables {
     /// of the process that prepared the executables.
     pub directory: PathBuf,
     /// A directory that stands in for `/` when executables, libraries and mounted directories are looked up. If it
-    /// contains copies of the [files that a run has read](super::HostFiles::read), that run can be replayed on another host.
+    /// contains copies of the [files that a run has read](super::HostFiles::read), that run can be replayed on another
+    /// host.
     pub root: Option<PathBuf>,
-    /// The [unread files](super::HostFiles::unread) of the run that is being replayed. There are no copies of these files, but programs
-    /// see them with the given lengths. Reading one of them stops the run with an error.
+    /// The [unread files](super::HostFiles::unread) of the run that is being replayed. There are no copies of these
+    /// files, but programs see them with the given lengths. Reading one of them stops the run with an error.
     pub unread: Arc<BTreeMap<PathBuf, u64>>,
-    /// The [modification times](super::HostFiles::modified) of the run that is being replayed. Programs see these times instead of the modification
-    /// times of the copies.
+    /// The [modification times](super::HostFiles::modified) of the run that is being replayed. Programs see these times
+    /// instead of the modification times of the copies.
     pub modified: Arc<BTreeMap<PathBuf, i64>>,
     /// The [symbolic links](super::HostFiles::links) of the run that is being replayed.
     pub links: Arc<BTreeMap<PathBuf, PathBuf>>,

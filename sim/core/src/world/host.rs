@@ -13,8 +13,8 @@ use crate::programs::{CodeMeter, HostFiles};
 pub struct HostUse {
     /// The files that they have found or read.
     pub files: HostFiles,
-    /// The calls that were declined, although the host might have answered them: see `ProgramsReport::declined`. Each is
-    /// listed once, and the most recent comes last.
+    /// The calls that were declined, although the host might have answered them: see `ProgramsReport::declined`. Each
+    /// is listed once, and the most recent comes last.
     pub declined: Vec<String>,
     /// See `ProgramsReport::hints`.
     pub hints: BTreeSet<String>,

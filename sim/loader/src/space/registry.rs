@@ -92,8 +92,8 @@ impl Registry {
     }
 }
 
-/// Gives the child of a snapshot what fork(2) does not inherit, or would share with the parent. Returns whether that has
-/// worked.
+/// Gives the child of a snapshot what fork(2) does not inherit, or would share with the parent. Returns whether that
+/// has worked.
 fn restore_after_fork() -> bool {
     if memory_files::unshare().is_err() {
         return false;
