@@ -7,8 +7,9 @@ use std::sync::atomic::{AtomicI32, AtomicU32, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use super::refuse;
+use crate::world::caller::caller;
 use crate::world::profile::{self, Consumer};
-use crate::world::{fatal, progress};
+use crate::world::{Passthrough, fatal, progress};
 
 /// The thread of the run that began last; 0 if that has ended.
 static RUN: AtomicUsize = AtomicUsize::new(0);
@@ -61,8 +62,8 @@ fn waits_for_futex() -> bool {
     false
 }
 
-/// The number of signals to skip while the code is in the C library, where it may hold the allocator's lock, or in the
-/// loader. Code that stays there longer is blocked on something else.
+/// The number of signals to skip while the code is in the C library, where it may hold the allocator's lock, or at
+/// another place that cannot be reported. Code that stays there longer is blocked on something else.
 const MAX_SKIPPED: u32 = 20;
 
 /// The number of skipped signals.
@@ -100,7 +101,10 @@ extern "C" fn on_signal(signal: c_int, _: *mut libc::siginfo_t, context: *mut c_
         // A signal that interrupts a program goes to the loader. This one has interrupted the loader itself, as it
         // looks at the program after a tick of its timer, and could name neither the program nor its loop.
         let is_in_loader = progress::work() == progress::Work::Program;
-        if (is_in_c_library || is_in_loader) && SKIPPED.fetch_add(1, Ordering::Relaxed) < MAX_SKIPPED {
+        // The stack cannot be unwound from every instruction. A stub of the PLT, for example, may have no unwind table.
+        if (is_in_c_library || is_in_loader || is_place_unknown())
+            && SKIPPED.fetch_add(1, Ordering::Relaxed) < MAX_SKIPPED
+        {
             return;
         }
         fatal::exit_hanging();
@@ -110,6 +114,12 @@ extern "C" fn on_signal(signal: c_int, _: *mut libc::siginfo_t, context: *mut c_
         // SAFETY: the thread of a run lives until `RUN` is zero again, and only then ends.
         unsafe { libc::pthread_kill(run as libc::pthread_t, signal) };
     }
+}
+
+/// Whether the report of a hang would have no source line.
+fn is_place_unknown() -> bool {
+    let _passthrough = Passthrough::begin();
+    caller().is_unknown()
 }
 
 /// The instruction pointer of the interrupted code; 0 on other platforms.
