@@ -152,7 +152,8 @@ impl Bytes {
                 {
                     return true;
                 }
-                let may_be_void = state == 0
+                // An atomic unit of several sectors may have a version from before this sector was appended.
+                let may_be_void = !self.states[state].has(start)
                     && self.may_be_void(moment, start)
                     && (rules.model == FileSystem::Posix || found[sector].iter().all(|&byte| byte == 0));
                 is_void |= may_be_void;
