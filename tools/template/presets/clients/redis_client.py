@@ -284,14 +284,20 @@ class Sentinel(Server):
 class Cluster(Server):
     """The sessions share the driver, which is costly to set up. So its own timeout ends a request that is blocked."""
 
-    cluster = None
+    shared = None
 
     def connect(self):
         super().connect()
-        Cluster.cluster = Cluster.cluster or redis.RedisCluster(self.host, decode_responses=True, socket_timeout=0.5)
+        Cluster.shared = Cluster.shared or redis.RedisCluster(self.host, decode_responses=True, socket_timeout=0.5)
+        self.cluster = Cluster.shared
 
     def add(self, key, value):
-        self.cluster.sadd(key, value)
+        try:
+            self.cluster.sadd(key, value)
+        except redis.exceptions.ClusterError:
+            # Some releases of the driver keep asking a server that redirects them, so the next session makes a new one.
+            Cluster.shared = None
+            raise
 
     def read(self, key):
         if self.is_final:
