@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use raft::driver::{Applies, Apply, EmptyDisk, Options, Raft, StartError};
 use raft::leader::ProposeError;
-use raft::membership::{Membership, NewMembers};
+use raft::membership::{Membership, NewMembers, Overview};
 use raft::notes::Settled;
 use raft::waiting::{Decided, Waiting};
 use raft::{Id, Index, Term, events};
@@ -54,8 +54,8 @@ pub enum Reply {
     Refused(Option<u64>),
     /// The outcome is unknown.
     Unknown,
-    /// All entries up to this index are applied here, and these are the members.
-    Status(Index, Vec<u64>),
+    /// All entries up to this index are applied here, and these are the members and the leader.
+    Status(Index, Overview),
     /// The server has lost its persistent state, and does not take part any more.
     Gone,
 }
@@ -269,8 +269,7 @@ impl Host {
             }
             Request::ReadByLog => self.propose(Vec::new(), None, responder),
             Request::Status => {
-                let members = self.raft.membership().members().map(|id| id.0).collect();
-                responder.send(&Reply::Status(self.applied.get(), members));
+                responder.send(&Reply::Status(self.applied.get(), self.raft.overview()));
             }
             Request::Read => {
                 task::spawn(self.read(responder));
@@ -284,8 +283,7 @@ impl Host {
                 });
             }
             Request::Members(voters, learners) => {
-                let ids = |ids: Vec<u64>| ids.into_iter().map(Id).collect();
-                let result = self.raft.change_membership(&NewMembers { voters: ids(voters), learners: ids(learners) });
+                let result = self.raft.change_membership(&NewMembers::of(&voters, &learners));
                 responder.send(&match result {
                     Ok(_) => Reply::Accepted,
                     Err(_) => Reply::Refused(self.raft.leader().map(|id| id.0)),

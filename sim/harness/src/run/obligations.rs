@@ -60,6 +60,13 @@ impl Obligation {
     }
 }
 
+/// A line for each action that was started, and never succeeded.
+pub(super) fn failed_actions(obligations: &[Obligation]) -> impl Iterator<Item = String> {
+    let failed =
+        obligations.iter().filter(|it| it.kind == ObligationKind::Action && it.attempts > 0 && it.effects == 0);
+    failed.map(|it| format!("the action {} was started, but never succeeded", it.name))
+}
+
 /// Whether a `[[fault]]` entry can start an action.
 fn starts(rule: &FaultRule, action: &str) -> bool {
     let is_action = |what: &What| matches!(what, What::Fault(Fault::Action { name, .. }) if name == action);

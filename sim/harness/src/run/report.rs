@@ -14,7 +14,7 @@ use twox_hash::XxHash3_128;
 
 use super::images::restart::Noted;
 use super::judge::Judged;
-use super::obligations::Obligation;
+use super::obligations::{Obligation, failed_actions};
 use super::options::Capture;
 use super::phases::Ended;
 use super::prepare::{Prepared, Run};
@@ -104,7 +104,8 @@ pub struct Report {
     /// The time of the first power loss that affected unsynced data, in virtual nanoseconds. A crash state counts if it
     /// failed. If this is `None`, no failure of the run is caused by data that a file system lost.
     pub first_loss_ns: Option<u64>,
-    /// Why faults were skipped or never fired. There is one line for each `[[fault]]` to which this happened.
+    /// Why faults were skipped or never fired. There is one line for each `[[fault]]` to which this happened, and one
+    /// for each action that was started and never succeeded.
     pub skipped_faults: Vec<String>,
     /// What the scenario declares, and how often that took effect. A sweep requires an effect in at least one run.
     pub obligations: Vec<Obligation>,
@@ -277,7 +278,7 @@ impl Judged<'_> {
             settings: run.plan.names_of_settings(),
             faults,
             first_loss_ns: world::with(|world| world.disks.first_loss_ns),
-            skipped_faults: injector.skipped(),
+            skipped_faults: injector.skipped().into_iter().chain(failed_actions(&obligations)).collect(),
             obligations,
             excuses,
             expect_sweep: run.plan.expect_sweep(),

@@ -63,7 +63,7 @@ excuses! {
         "The step has `retry`, or belongs to the `init` or the `after_start` of a server.";
     FailedAction = "failed-action",
         "An action that does not succeed.",
-        "It is refused, or a fault explains its failure. It must succeed at least once in the sweep.";
+        "It must succeed at least once in the sweep. For programs, it is refused, or a fault explains its failure.";
     RetriedAfterHeal = "retried-after-heal",
         "An operation of the final workload that does not succeed. It is repeated.",
         "It succeeds within `quiet`.";

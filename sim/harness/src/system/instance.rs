@@ -10,7 +10,6 @@ use seedbed_core::world::RoleMain;
 
 use super::images::Snapshot;
 use super::manifest::{Manifest, NamedCheck, Task};
-use super::obligations::{ObligationKind, note_attempts, note_effects};
 use super::read::{deserialize, read};
 use super::shared::{NamedSelector, Protections};
 use super::{Client, Cluster, Description, NodeSpec, OPERATOR, ReadError, Swarm, System, names};
@@ -220,10 +219,7 @@ impl<S: System> Instance for Typed<S> {
 
     fn action(&self, name: &str, args: toml::Table) -> Result<Option<BoxFuture>, ReadError> {
         let client = Client { params: self.typed.clone(), index: 0, count: 1, stop: Rc::default() };
-        let action = start(&self.manifest.actions, name, client, args)?;
-        let mut declared = self.manifest.shared.description.obligations.iter();
-        let counts_itself = declared.any(|it| it.kind == ObligationKind::Action && it.name == name);
-        Ok(if counts_itself { action } else { action.map(|action| Box::pin(counted(name.to_owned(), action)) as _) })
+        start(&self.manifest.actions, name, client, args)
     }
 
     fn admits(&self, name: &str, clients: usize, args: &toml::Table) -> Result<(), ReadError> {
@@ -282,13 +278,6 @@ fn overlay(table: &mut toml::Table, with: &toml::Table) {
             _ => _ = table.insert(key.clone(), value.clone()),
         }
     }
-}
-
-/// Runs an action, which takes effect when it returns.
-async fn counted(name: String, action: BoxFuture) {
-    note_attempts(ObligationKind::Action, &name, 1);
-    action.await;
-    note_effects(ObligationKind::Action, &name, 1);
 }
 
 /// `None` if there is no task of that name.

@@ -2,11 +2,12 @@
 
 use std::future::Future;
 use std::path::PathBuf;
+use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
-use seedbed_core::api::event::{Event, Scope};
+use seedbed_core::api::event::{Event, Scope, observe_named};
 use seedbed_core::api::history::Op;
 use seedbed_core::api::rpc::Service;
 use seedbed_core::base::{Diagnostic, Phase, message_type};
@@ -18,10 +19,11 @@ use serde::de::DeserializeOwned;
 
 use super::description::Suggested;
 use super::images::{self, InstallImageCheck};
+use super::obligations::{ObligationKind, note_attempts, note_effects, note_excuse};
 use super::planted::{Planted, PlantedInfo};
 use super::read::{complete, deserialize};
 use super::shared::{Install, PerGroup, Shared};
-use super::{Client, OPERATOR, Protect, ReadError, Selector, System};
+use super::{Client, Excuse, OPERATOR, Protect, ReadError, Selector, System};
 use crate::metric::{self, Consistency, Outcomes};
 
 /// The code of a role.
@@ -301,18 +303,22 @@ impl<S: System> Manifest<S> {
     ///
     /// A system with actions has an extra node, `operator-0`, that runs them. Use
     /// [`Cluster::operators`](super::Cluster::operators) to add more operators.
+    ///
+    /// The future returns whether the action has succeeded. If so, the event `action.NAME` occurs on the operator, and
+    /// can trigger faults.
     pub fn action<A, F, Fut>(&mut self, name: &str, start: F) -> &mut Self
     where
         A: Serialize + DeserializeOwned + JsonSchema + 'static,
         F: Fn(Client<S::Params>, A) -> Fut + 'static,
-        Fut: Future<Output = ()> + 'static,
+        Fut: Future<Output = bool> + 'static,
     {
         if self.actions.is_empty() {
             self.shared.description.roles.push(OPERATOR.to_owned());
         }
         self.shared.description.actions.push(name.to_owned());
-        self.actions.push(task(name, start));
-        self
+        let counted: Rc<str> = name.into();
+        self.actions.push(task(name, move |client, args| perform(counted.clone(), Box::pin(start(client, args)))));
+        self.named_event(&action_event(name), &[], false)
     }
 
     /// Like [`Manifest::action`], for an action that applies to one group of nodes. The group must have one of `roles`.
@@ -324,7 +330,7 @@ impl<S: System> Manifest<S> {
     where
         A: Serialize + DeserializeOwned + JsonSchema + 'static,
         F: Fn(Client<S::Params>, A) -> Fut + 'static,
-        Fut: Future<Output = ()> + 'static,
+        Fut: Future<Output = bool> + 'static,
     {
         let roles = roles.iter().map(|&role| role.to_owned()).collect();
         self.shared.description.group_actions.insert(name.to_owned(), roles);
@@ -429,6 +435,22 @@ impl<S: System> Manifest<S> {
         let bugs = &mut self.shared.description.planted;
         bugs.push(PlantedInfo { name: name.to_owned(), ..PlantedInfo::default() });
         Planted::new(bugs.last_mut().expect("one was just added"))
+    }
+}
+
+/// The name of the event that occurs when an action has succeeded.
+fn action_event(action: &str) -> String {
+    format!("action.{action}")
+}
+
+/// Runs an action, and reports its success.
+async fn perform(name: Rc<str>, action: Pin<Box<dyn Future<Output = bool>>>) {
+    note_attempts(ObligationKind::Action, &name, 1);
+    if action.await {
+        note_effects(ObligationKind::Action, &name, 1);
+        observe_named(&action_event(&name), toml::Table::new());
+    } else {
+        note_excuse(Excuse::FailedAction);
     }
 }
 

@@ -27,7 +27,7 @@ pub enum ObligationKind {
     RandomFault,
     /// The table `[crash_states]`.
     CrashState,
-    /// An operator action. Unless the system declares the obligation, it takes effect when it returns.
+    /// An operator action. It takes effect when it succeeds.
     Action,
     /// A workload.
     Workload,

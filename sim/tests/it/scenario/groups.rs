@@ -97,7 +97,7 @@ impl System for Cells {
                 time::sleep(Duration::from_millis(100)).await;
             }
         });
-        m.action("cells.poke", |_: Client<Params>, _: Params| async {});
+        m.action("cells.poke", |_: Client<Params>, _: Params| async { true });
         m.per_group().selector::<Latest>().invariant::<CountsUp>();
     }
 

@@ -95,7 +95,7 @@ impl System for Toy {
             .service::<Toy>();
         m.action("poke", async |_: Client<Params>, poke: Poke| {
             observe!(Poked { round: poke.round });
-            let _ = rpc::send::<Toy>(node::of_role("server")[0].port(1), &Ask::Gossip { round: poke.round });
+            rpc::send::<Toy>(node::of_role("server")[0].port(1), &Ask::Gossip { round: poke.round }).is_ok()
         });
         m.selector::<First>().protected::<Holders>();
         m.check::<Echo>().invariant::<RoundsRise>();

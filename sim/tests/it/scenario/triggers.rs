@@ -123,7 +123,11 @@ impl System for Gauges {
         });
         m.action("grow", async |cx: Client<Params>, grow: Grow| {
             assert_eq!(node::this().name(), "operator-0");
+            if grow.by == 0 {
+                return false;
+            }
             observe!(Acted { run: cx.params.run, by: grow.by });
+            true
         });
     }
     fn build(&self, _: &Params, cluster: &mut Cluster) {
@@ -502,6 +506,25 @@ fn every_fault_has_its_effect_with_every_trigger_and_none_before_and_after() {
             assert!((900_000_000..=latest).contains(&at), "{what}, trigger {kind}: at {at}");
         }
     }
+}
+
+#[test]
+fn an_action_is_a_trigger_only_if_it_succeeds() {
+    let pauses = |by: u64| {
+        let text = format!(
+            "system.name = 'gauges'\nrun.main = '1s'\n\
+             [[fault]]\nat = '300ms'\ndo.action = {{ name = 'grow', args.by = {by} }}\n\
+             [[fault]]\nwhen.event = 'action.grow'\nfor = '1ms'\ndo.pause = 'gauge-0'"
+        );
+        let report =
+            seedbed::run(&Gauges, &Scenario::parse("grow.toml", &text).unwrap(), 1, RunOptions::default()).unwrap();
+        let effects = report.obligations.iter().find(|it| it.name == "grow").map(|it| it.effects);
+        let is_reported =
+            report.skipped_faults.contains(&"the action grow was started, but never succeeded".to_owned());
+        assert_eq!(is_reported, by == 0);
+        (report.counters.get("pause").copied(), effects)
+    };
+    assert_eq!([pauses(2), pauses(0)], [(Some(1), Some(1)), (None, Some(0))]);
 }
 
 #[test]

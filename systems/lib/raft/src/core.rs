@@ -241,6 +241,11 @@ impl Core {
         self.log.membership()
     }
 
+    /// Whether the server knows that the membership in force is committed.
+    pub fn is_membership_committed(&self) -> bool {
+        self.log.membership_index() <= self.log.commit_index()
+    }
+
     /// Advances the clock by one tick.
     pub fn tick(&mut self) {
         self.now += 1;

@@ -86,7 +86,7 @@ impl Core {
     /// the target membership once the joint membership is committed. Returns the index of the first entry.
     pub fn change_membership(&mut self, target: &NewMembers) -> Result<Index, ChangeError> {
         let Role::Leader(leader) = &self.role else { return Err(ChangeError::NotLeader) };
-        if self.log.membership_index() > self.log.commit_index() {
+        if !self.is_membership_committed() {
             return Err(ChangeError::InProgress);
         }
         if self.log.term(self.log.commit_index()) != Some(self.term) {

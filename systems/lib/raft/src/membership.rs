@@ -64,6 +64,13 @@ impl Membership {
         members.into_iter()
     }
 
+    /// Whether a change to `target` is complete in this membership.
+    fn is_at(&self, target: &NewMembers) -> bool {
+        !self.is_joint()
+            && target.voters.iter().eq(self.voters.incoming.voters())
+            && target.learners.difference(&target.voters).eq(&self.learners)
+    }
+
     /// Whether the server is a voter or a learner.
     pub fn has(&self, id: Id) -> bool {
         self.voters.has(id) || self.learners.contains(&id)
@@ -79,10 +86,10 @@ impl Membership {
         if target.voters.is_empty() {
             return Err(ChangeError::NoVoters);
         }
-        let learners: Set<Id> = target.learners.difference(&target.voters).copied().collect();
-        if target.voters.iter().eq(self.voters.incoming.voters()) && learners == self.learners {
+        if self.is_at(target) {
             return Err(ChangeError::NoChange);
         }
+        let learners: Set<Id> = target.learners.difference(&target.voters).copied().collect();
         let incoming: Majority = target.voters.iter().copied().collect();
         // A change of learners alone leaves the quorums as they are, so it needs no joint membership.
         let one_step = incoming == self.voters.incoming || planted!("raft.members-change-in-one-step");
@@ -101,6 +108,24 @@ impl Membership {
     }
 }
 
+/// What a server knows of the members and of the leader.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Overview {
+    /// The newest membership in its log.
+    pub membership: Membership,
+    /// Whether it knows that membership to be committed.
+    pub is_committed: bool,
+    /// The leader, if it knows one.
+    pub leader: Option<Id>,
+}
+
+impl Overview {
+    /// Whether a change to `target` is complete and committed.
+    pub fn has_reached(&self, target: &NewMembers) -> bool {
+        self.is_committed && self.membership.is_at(target)
+    }
+}
+
 /// The target of a membership change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NewMembers {
@@ -108,6 +133,14 @@ pub struct NewMembers {
     pub voters: Set<Id>,
     /// The new learners. Ids that are voters too are ignored.
     pub learners: Set<Id>,
+}
+
+impl NewMembers {
+    /// The target with the servers of these numbers.
+    pub fn of(voters: &[u64], learners: &[u64]) -> NewMembers {
+        let ids = |numbers: &[u64]| numbers.iter().copied().map(Id).collect();
+        NewMembers { voters: ids(voters), learners: ids(learners) }
+    }
 }
 
 #[cfg(test)]
@@ -119,7 +152,7 @@ mod tests {
     }
 
     fn target(voters: &[u64], learners: &[u64]) -> NewMembers {
-        NewMembers { voters: ids(voters), learners: ids(learners) }
+        NewMembers::of(voters, learners)
     }
 
     #[test]

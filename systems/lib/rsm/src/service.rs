@@ -4,7 +4,7 @@ use std::marker::PhantomData;
 use std::pin::pin;
 
 use raft::driver::{Raft, StartError};
-use raft::membership::NewMembers;
+use raft::membership::{NewMembers, Overview};
 use raft::{Id, Index, events};
 use seedbed::event::note_of;
 use seedbed::rpc::{Incoming, Server};
@@ -69,8 +69,8 @@ pub enum Reply<S: StateMachine> {
     Status {
         /// The last applied entry.
         applied: Index,
-        /// The members: voters and learners.
-        members: Vec<u64>,
+        /// The members and the leader.
+        raft: Overview,
     },
     /// The server has lost persistent state that others rely on, and does not take part any more.
     Gone,
@@ -126,13 +126,11 @@ async fn answer<S: StateMachine>(replica: Replica<S>, incoming: Incoming<Service
             return responder.send(&begun(raft, raft.transfer_leadership(Id(to))));
         }
         Request::Admin(Admin::Members { voters, learners }) => {
-            let ids = |ids: Vec<u64>| ids.into_iter().map(Id).collect();
-            let target = NewMembers { voters: ids(voters), learners: ids(learners) };
+            let target = NewMembers::of(&voters, &learners);
             return responder.send(&begun(raft, raft.change_membership(&target).is_ok()));
         }
         Request::Admin(Admin::Status) => {
-            let members = raft.membership().members().map(|id| id.0).collect();
-            return responder.send(&Reply::Status { applied: replica.applied(), members });
+            return responder.send(&Reply::Status { applied: replica.applied(), raft: raft.overview() });
         }
     };
     // Has the same effect as a lost reply.

@@ -5,9 +5,10 @@ use std::pin::pin;
 use std::time::Duration;
 
 use kit::retry::{Attempt, Backoff, Pause, Route};
+use raft::membership::{NewMembers, Overview};
 use raft::testing::operator::{MembershipArgs, Progress, TransferArgs};
 use raft::testing::{metrics, operator};
-use raft::{Index, events};
+use raft::{Id, Index, events};
 use seedbed::history::Op;
 use seedbed::{Client, GroupId, NoArgs, NodeId, OpError, Time, group, rand, time};
 use serde::Serialize;
@@ -110,7 +111,7 @@ pub(super) async fn read_all(cx: Client<Params>, _: NoArgs) {
     };
     if cx.index == 0 {
         let status = async |attempt: Attempt<'_>, server| match ask(attempt, server, &Request::Status).await? {
-            Reply::Status(applied, members) => Some(Progress::Applied(applied, members)),
+            Reply::Status(applied, raft) => Some(Progress::Applied(applied, raft.membership)),
             Reply::Gone => Some(Progress::Gone),
             _ => None,
         };
@@ -186,23 +187,31 @@ async fn ask(attempt: Attempt<'_>, server: u64, request: &Request) -> Option<Rep
 }
 
 /// Transfers leadership.
-pub(super) async fn transfer(_: Client<Params>, args: TransferArgs) {
+pub(super) async fn transfer(_: Client<Params>, args: TransferArgs) -> bool {
     let group = operator::group_of(&args.group, &[GROUP]);
-    send_to_leader(group, Request::Transfer(args.drawn(group))).await;
+    let to = args.drawn(group);
+    change(group, Request::Transfer(to), &|overview| overview.leader == Some(Id(to))).await
 }
 
 /// Changes the membership.
-pub(super) async fn members(_: Client<Params>, args: MembershipArgs) {
+pub(super) async fn members(_: Client<Params>, args: MembershipArgs) -> bool {
     let group = operator::group_of(&args.group, &[GROUP]);
     let (voters, learners) = args.drawn(group);
-    send_to_leader(group, Request::Members(voters, learners)).await;
+    let target = NewMembers::of(&voters, &learners);
+    change(group, Request::Members(voters, learners), &|overview| overview.has_reached(&target)).await
 }
 
-async fn send_to_leader(group: GroupId, request: Request) {
-    operator::send_to_leader(group, async |attempt, server| match ask(attempt, server, &request).await {
+/// Asks the leader for a change, and waits until its status shows that the change is done.
+async fn change(group: GroupId, request: Request, is_done: &dyn Fn(&Overview) -> bool) -> bool {
+    let leader = operator::send_to_leader(group, async |attempt, server| match ask(attempt, server, &request).await {
         Some(Reply::Accepted) => Ok(()),
         Some(Reply::Refused(other)) => Err(other),
         _ => Err(None),
-    })
-    .await;
+    });
+    let Some(leader) = leader.await else { return false };
+    let is_complete = async |attempt: Attempt<'_>| {
+        let reply = ask(attempt, leader, &Request::Status).await;
+        matches!(reply, Some(Reply::Status(_, raft)) if is_done(&raft))
+    };
+    operator::is_completed(group, is_complete).await
 }

@@ -29,6 +29,14 @@ pub struct Which {
     pub node: Option<usize>,
 }
 
+/// What has become of an operator's request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    Done,
+    Unknown,
+    NotSent,
+}
+
 /// How long an operator tries.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -83,25 +91,25 @@ pub(super) fn can_remove(cx: &Client<Params>, args: Which) -> Result<(), Diagnos
 }
 
 /// A node joins the ring.
-pub async fn join(_: Client<Params>, args: Which) {
+pub async fn join(_: Client<Params>, args: Which) -> bool {
     let fits = |members: &Members, node| members.get(node).is_some_and(|member| member.status == Status::Left);
-    act(&args, fits, |node| (Some(node), Request::Join)).await;
+    act(&args, fits, |node| (Some(node), Request::Join)).await == Outcome::Done
 }
 
 /// A node leaves the ring, if more nodes stay than a key has owners. One after another: the next one must know that
 /// this one has left.
-pub async fn leave(cx: Client<Params>, args: Which) {
+pub async fn leave(cx: Client<Params>, args: Which) -> bool {
     let owners = cx.params.replicas;
     let fits = |members: &Members, node| {
         let up = members.with(&[Status::Up]);
         let are_alive = up.iter().all(|node| members.is_alive(*node));
         are_alive && up.len() > owners && up.contains(&node)
     };
-    one_at_a_time(&cx, async || act(&args, fits, |node| (Some(node), Request::Leave)).await).await;
+    one_at_a_time(&cx, async || act(&args, fits, |node| (Some(node), Request::Leave)).await).await
 }
 
 /// A crashed node is removed, and its disk counts as lost. Only if all others are up, and have copies of what it had.
-pub async fn remove(cx: Client<Params>, args: Which) {
+pub async fn remove(cx: Client<Params>, args: Which) -> bool {
     let owners = cx.params.replicas;
     let fits = |members: &Members, node| {
         let others: Vec<NodeId> = members.with(&[Status::Up]).into_iter().filter(|other| *other != node).collect();
@@ -109,21 +117,23 @@ pub async fn remove(cx: Client<Params>, args: Which) {
         let are_up = members.is_settled() && others.iter().all(|other| members.is_alive(*other));
         is_dead && are_up && others.len() >= owners
     };
-    one_at_a_time(&cx, async || act(&args, fits, |node| (None, Request::Remove(node))).await).await;
+    one_at_a_time(&cx, async || act(&args, fits, |node| (None, Request::Remove(node))).await).await
 }
 
 /// Shrinks the ring, and waits until the remaining nodes have all that they own. Does nothing while another node is
 /// leaving.
-async fn one_at_a_time(cx: &Client<Params>, act: impl AsyncFn() -> bool) {
+async fn one_at_a_time(cx: &Client<Params>, act: impl AsyncFn() -> Outcome) -> bool {
     if SHRINKS.with(|shrinks| shrinks.replace(true)) {
-        return;
+        return false;
     }
-    if act().await {
+    let outcome = act().await;
+    if outcome != Outcome::NotSent {
         while !is_whole(&cx.params).await {
             time::sleep(PAUSE).await;
         }
     }
     SHRINKS.with(|shrinks| shrinks.set(false));
+    outcome == Outcome::Done
 }
 
 /// Whether all nodes agree on the ring, no hints are left, and each owner of a key has a version of it.
@@ -134,12 +144,12 @@ async fn is_whole(params: &Params) -> bool {
 }
 
 /// Looks at what a node knows of the members, and sends a request to a node that fits, or to any node, until one has
-/// done it. Says whether one may have.
+/// done it.
 async fn act(
     args: &Which,
     fits: impl Fn(&Members, NodeId) -> bool,
     request: impl Fn(NodeId) -> (Option<NodeId>, Request),
-) -> bool {
+) -> Outcome {
     let all = nodes().nodes();
     // Once a request is sent, no other node is chosen: the request may take effect although its reply is lost.
     let (named, chosen) = (args.node.map(|nth| all[nth]), Cell::new(None));
@@ -162,6 +172,9 @@ async fn act(
         }
         ControlFlow::Continue(())
     });
-    done.await;
-    chosen.get().is_some()
+    match (done.await, chosen.get()) {
+        (Some(_), _) => Outcome::Done,
+        (None, Some(_)) => Outcome::Unknown,
+        (None, None) => Outcome::NotSent,
+    }
 }

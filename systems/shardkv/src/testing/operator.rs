@@ -94,28 +94,28 @@ fn can_act_on<'a>(params: &Params, named: impl IntoIterator<Item = &'a Gid>) -> 
 }
 
 /// Groups join.
-pub(super) async fn join(cx: Client<Params>, args: Groups) {
+pub(super) async fn join(cx: Client<Params>, args: Groups) -> bool {
     let existing = cx.params.groups;
     change(&cx, |config| {
         let can = (1..=existing).filter(|gid| !config.groups.contains_key(gid)).collect();
         let joining = args.groups.clone().unwrap_or_else(|| some(can));
         Change::Join(joining.into_iter().map(|gid| (gid, 1)).collect::<Map<_, _>>())
     })
-    .await;
+    .await
 }
 
 /// Groups leave. By default at least one stays.
-pub(super) async fn leave(cx: Client<Params>, args: Groups) {
+pub(super) async fn leave(cx: Client<Params>, args: Groups) -> bool {
     change(&cx, |config| {
         let mut can: Vec<Gid> = config.groups.keys().copied().collect();
         can.remove(rand::below(can.len() as u64) as usize);
         Change::Leave(args.groups.clone().unwrap_or_else(|| some(can)).into_iter().collect::<Set<_>>())
     })
-    .await;
+    .await
 }
 
 /// A shard moves.
-pub(super) async fn move_shard(cx: Client<Params>, args: Move) {
+pub(super) async fn move_shard(cx: Client<Params>, args: Move) -> bool {
     change(&cx, |config| {
         let shard = args.shard.unwrap_or_else(|| rand::below(u64::from(config.shards())) as ShardId);
         let others: Vec<Gid> = config.groups.keys().copied().filter(|gid| config.owner(shard) != Some(*gid)).collect();
@@ -123,16 +123,16 @@ pub(super) async fn move_shard(cx: Client<Params>, args: Move) {
             || if others.is_empty() { one(config) } else { others[rand::below(others.len() as u64) as usize] };
         Change::Move(shard, args.to.unwrap_or_else(another))
     })
-    .await;
+    .await
 }
 
 /// A group gets another weight.
-pub(super) async fn weigh(cx: Client<Params>, args: Weight) {
+pub(super) async fn weigh(cx: Client<Params>, args: Weight) -> bool {
     change(&cx, |config| {
         let weight = args.weight.unwrap_or_else(|| 1 + rand::below(3) as u32);
         Change::Weigh(args.group.unwrap_or_else(|| one(config)), weight)
     })
-    .await;
+    .await
 }
 
 /// Arguments of `shardkv.blind`: there are none.
@@ -142,7 +142,7 @@ pub(super) struct Blind {}
 
 /// Sends a random change without reading the configuration: also with no groups, a shard too many, or an extreme
 /// weight.
-pub(super) async fn blind(cx: Client<Params>, _: Blind) {
+pub(super) async fn blind(cx: Client<Params>, _: Blind) -> bool {
     let gid = || rand::between(1, cx.params.groups.into()) as Gid;
     let weight = || [0, 1, 1, 2, 3, 7, 1_000, u32::MAX][rand::below(8) as usize];
     let change = match rand::below(4) {
@@ -153,7 +153,10 @@ pub(super) async fn blind(cx: Client<Params>, _: Blind) {
     };
     let command = Command::Change { change, after: rand::chance(0.2).then(|| rand::below(20)) };
     note(OperatorStep::Sends(new_client_id(), command.clone()));
-    let _ = groups::controller_client(&cx.params).execute(command, time::now() + TIMEOUT).await;
+    matches!(
+        groups::controller_client(&cx.params).execute(command, time::now() + TIMEOUT).await,
+        Ok(Reply::Configured(_))
+    )
 }
 
 /// One or two of these groups, if there are so many.
@@ -172,18 +175,19 @@ fn one(config: &Config) -> Gid {
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Makes the change that `decide` derives from the latest configuration. Retries after a conflict with another
-/// operator.
-pub(super) async fn change(cx: &Client<Params>, decide: impl Fn(&Config) -> Change) {
+/// operator, and returns whether the controller has confirmed the change.
+pub(super) async fn change(cx: &Client<Params>, decide: impl Fn(&Config) -> Change) -> bool {
     let (action, began) = (new_client_id(), time::now());
-    try_change(cx, action, decide).await;
+    let is_made = try_change(cx, action, decide).await;
     if began.elapsed() < TIMEOUT {
         note(OperatorStep::Finished(action));
     } else {
         reachable!("shardkv: an operator's action times out");
     }
+    is_made
 }
 
-async fn try_change(cx: &Client<Params>, action: u64, decide: impl Fn(&Config) -> Change) {
+async fn try_change(cx: &Client<Params>, action: u64, decide: impl Fn(&Config) -> Change) -> bool {
     let mut controller = groups::controller_client(&cx.params);
     let deadline = time::now() + TIMEOUT;
     while let Ok(Answer::Config(Some(latest))) = controller.query(Query::Latest, deadline).await {
@@ -201,9 +205,10 @@ async fn try_change(cx: &Client<Params>, action: u64, decide: impl Fn(&Config) -
                     let is_made = change.is_made(&latest, &made);
                     always!(is_made, "shardkv.change-is-made", "{change:?} of {latest:?} made {made:?}");
                 }
-                return;
+                return true;
             }
-            _ => return,
+            _ => return false,
         }
     }
+    false
 }

@@ -214,7 +214,6 @@ impl System for Programs {
         for (name, _) in self.actions() {
             let action = name.clone();
             m.action(name, move |cx, NoArgs {}| setup::act(cx, action.clone()));
-            m.named_event(&setup::action_event(name), &[], OPTIONAL);
         }
     }
 

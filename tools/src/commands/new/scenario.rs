@@ -203,7 +203,7 @@ fn between(low_ms: u64, high_ms: u64) -> Every {
 
 /// An event of the system, not of the simulator.
 fn own_event(events: &[EventInfo]) -> Option<&EventInfo> {
-    events.iter().find(|event| !["sim.", "antithesis."].iter().any(|prefix| event.name.starts_with(prefix)))
+    events.iter().find(|event| !["sim.", "action.", "antithesis."].iter().any(|prefix| event.name.starts_with(prefix)))
 }
 
 /// The role that faults should hit: the role with the most nodes, except the clients' role.

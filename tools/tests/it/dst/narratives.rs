@@ -136,11 +136,12 @@ async fn fill(cx: Client<NoArgs>, _: NoArgs) {
     }
 }
 
-async fn move_shard(_: Client<NoArgs>, _: NoArgs) {
+async fn move_shard(_: Client<NoArgs>, _: NoArgs) -> bool {
     let server = node::lookup("server-0").unwrap().port(1);
     for request in [Request::Ping, Request::Move { shard: 7 + rand::below(1) }, Request::Ping] {
         rpc::call::<Shelf>(server, &request, Duration::from_millis(20)).await.unwrap();
     }
+    true
 }
 
 /// Explains the run with these faults.

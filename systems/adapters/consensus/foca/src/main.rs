@@ -206,8 +206,8 @@ async fn converge(cx: Client<Params>, _: NoArgs) {
 }
 
 /// Sends a request to a random member.
-async fn admin(_: NoArgs, request: Request) {
-    rpc::send::<Swim>(random(&node::of_role("member")).port(CALLS), &request).expect("requests are small");
+async fn admin(_: NoArgs, request: Request) -> bool {
+    rpc::send::<Swim>(random(&node::of_role("member")).port(CALLS), &request).is_ok()
 }
 
 impl System for Swim {

@@ -126,9 +126,9 @@ async fn read_at_members<P>(cx: &Client<P>, writes: bool) {
 }
 
 /// Sends an administrative command to a random server.
-pub async fn admin(_: NoArgs, command: Admin) {
+pub async fn admin(_: NoArgs, command: Admin) -> bool {
     let server = node_of(rand::between(1, servers()));
-    rpc::send::<Calls>(server.port(PORT), &Request::Admin(command)).expect("commands are small");
+    rpc::send::<Calls>(server.port(PORT), &Request::Admin(command)).is_ok()
 }
 
 /// Reconfigures the cluster to a random set of members.
@@ -146,10 +146,10 @@ impl Default for Reconfigure {
     }
 }
 
-pub async fn reconfigure<P>(_: Client<P>, args: Reconfigure) {
+pub async fn reconfigure<P>(_: Client<P>, args: Reconfigure) -> bool {
     let mut members: Vec<ServerId> = (1..=servers()).collect();
     for _ in 0..rand::between(0, servers().saturating_sub(args.min)) {
         members.remove(rand::below(members.len() as u64) as usize);
     }
-    admin(NoArgs {}, Admin::Reconfigure(members)).await;
+    admin(NoArgs {}, Admin::Reconfigure(members)).await
 }

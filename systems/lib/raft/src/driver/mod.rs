@@ -39,7 +39,7 @@ use crate::config::Config;
 use crate::core::{Core, Output};
 use crate::events;
 use crate::leader::ProposeError;
-use crate::membership::{ChangeError, Membership, NewMembers};
+use crate::membership::{ChangeError, Membership, NewMembers, Overview};
 use crate::messages::{Id, Index, Position, SnapshotMeta, Term};
 
 /// The options of a server.
@@ -327,6 +327,16 @@ impl Raft {
     /// The newest membership in the log.
     pub fn membership(&self) -> Membership {
         self.0.state.borrow().core.membership().clone()
+    }
+
+    /// Returns what an operator wants to know of the server.
+    pub fn overview(&self) -> Overview {
+        let core = &self.0.state.borrow().core;
+        Overview {
+            membership: core.membership().clone(),
+            is_committed: core.is_membership_committed(),
+            leader: core.leader(),
+        }
     }
 
     /// The number of bytes of the entries in the log, and of the newest snapshot.

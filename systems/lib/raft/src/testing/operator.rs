@@ -11,10 +11,11 @@ use kit::retry::{Attempt, Backoff, Pause, never};
 use schemars::JsonSchema;
 use seedbed::collections::{Map, Set};
 use seedbed::scenario::Diagnostic;
-use seedbed::{GroupId, NodeId, group, rand};
+use seedbed::{GroupId, NodeId, group, rand, time};
 use serde::{Deserialize, Serialize};
 
 use crate::Index;
+use crate::membership::Membership;
 
 /// Arguments of a leadership transfer.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -123,7 +124,7 @@ pub fn any(servers: &[u64]) -> u64 {
 /// The progress of a server.
 pub enum Progress {
     /// The last applied entry, and the members as far as the server knows.
-    Applied(Index, Vec<u64>),
+    Applied(Index, Membership),
     /// The server has lost its persistent state, and does not count any more.
     Gone,
 }
@@ -146,10 +147,10 @@ pub async fn converged(group: GroupId, goal: Option<Index>, ask: impl AsyncFn(At
                 continue;
             }
             match ask(attempt, server).await {
-                Some(Progress::Applied(at, members)) => {
+                Some(Progress::Applied(at, membership)) => {
                     applied.insert(server, at);
                     if at >= newest.0 {
-                        newest = (at, members);
+                        newest = (at, membership.members().map(|id| id.0).collect());
                     }
                 }
                 Some(Progress::Gone) => drop(applied.insert(server, Index::MAX)),
@@ -173,12 +174,15 @@ fn backoff(group: GroupId) -> Backoff {
 /// The number of attempts after which an operator may give up.
 const ATTEMPTS: u32 = 10;
 
-/// Sends a request to random servers of a group, one after another, until a server accepts it. `ask` sends the request
-/// to a server; a server that rejects the request may name the leader.
+/// Sends a request to random servers of a group, one after another, until a server accepts it, and returns that server.
+/// `ask` sends the request to a server; a server that rejects the request may name the leader.
 ///
 /// The operator gives up after ten attempts, but not before it has asked the last named leader, or each server if none
 /// was named. Ten draws alone may all hit spares, which know no leader.
-pub async fn send_to_leader(group: GroupId, ask: impl AsyncFn(Attempt<'_>, u64) -> Result<(), Option<u64>>) {
+pub async fn send_to_leader(
+    group: GroupId,
+    ask: impl AsyncFn(Attempt<'_>, u64) -> Result<(), Option<u64>>,
+) -> Option<u64> {
     let servers = servers(group);
     let (mut at, mut leader, mut asked, mut attempts) = (any(&servers), None, Set::new(), 0);
     let send = async |attempt: Attempt<'_>| {
@@ -191,12 +195,23 @@ pub async fn send_to_leader(group: GroupId, ask: impl AsyncFn(Attempt<'_>, u64) 
         }
         attempts += 1;
         asked.insert(at);
-        let Err(named) = ask(attempt, at).await else { return ControlFlow::Break(Ok(())) };
+        let Err(named) = ask(attempt, at).await else { return ControlFlow::Break(Ok(at)) };
         leader = named.or(leader);
         at = named.unwrap_or_else(|| any(&servers));
         ControlFlow::Continue(())
     };
-    backoff(group).retry(never(), Pause::Fixed(Duration::from_millis(20)), send).await;
+    backoff(group).retry(never(), Pause::Fixed(Duration::from_millis(20)), send).await?.ok()
+}
+
+/// How long an operator waits for a change that a leader has accepted.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// Asks a server again and again whether an accepted change is complete, and returns false if it is not after a second.
+pub async fn is_completed(group: GroupId, is_complete: impl AsyncFn(Attempt<'_>) -> bool) -> bool {
+    let ask = async |attempt: Attempt<'_>| {
+        if is_complete(attempt).await { ControlFlow::Break(Ok::<(), ()>(())) } else { ControlFlow::Continue(()) }
+    };
+    backoff(group).retry(time::now() + PATIENCE, Pause::Fixed(Duration::from_millis(20)), ask).await.is_some()
 }
 
 #[cfg(test)]

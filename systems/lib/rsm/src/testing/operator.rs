@@ -1,6 +1,8 @@
 //! Actions of operators: transfers of leadership, changes of the membership, and waiting until the replicas have
 //! converged.
 
+use raft::Id;
+use raft::membership::{NewMembers, Overview};
 use raft::testing::operator;
 use raft::testing::operator::{MembershipArgs, Progress, TransferArgs, group_of};
 use seedbed::task::boxed;
@@ -21,19 +23,23 @@ pub fn declare<S: System>(m: &mut Manifest<S>, system: &str, roles: &'static [&'
         .precondition(&changes, |_, args: MembershipArgs| args.check());
 }
 
-/// Transfers leadership of the group that the arguments name, or of a random one of these roles.
+/// Transfers leadership of the group that the arguments name, or of a random one of these roles. Returns whether the
+/// former leader has learned of the new one.
 #[boxed(?Send)]
-pub async fn transfer(args: TransferArgs, roles: &[&str]) {
+pub async fn transfer(args: TransferArgs, roles: &[&str]) -> bool {
     let group = group_of(&args.group, roles);
-    send_to_leader(group, Admin::Transfer(args.drawn(group))).await;
+    let to = args.drawn(group);
+    change(group, Admin::Transfer(to), &|overview| overview.leader == Some(Id(to))).await
 }
 
-/// Changes the membership of the group that the arguments name, or of a random one of these roles.
+/// Changes the membership of the group that the arguments name, or of a random one of these roles. Returns whether the
+/// leader has committed the new membership.
 #[boxed(?Send)]
-pub async fn members(args: MembershipArgs, roles: &[&str]) {
+pub async fn members(args: MembershipArgs, roles: &[&str]) -> bool {
     let group = group_of(&args.group, roles);
     let (voters, learners) = args.drawn(group);
-    send_to_leader(group, Admin::Members { voters, learners }).await;
+    let target = NewMembers::of(&voters, &learners);
+    change(group, Admin::Members { voters, learners }, &|overview| overview.has_reached(&target)).await
 }
 
 /// Waits until all members have applied what a server had applied at the beginning: see [`operator::converged`].
@@ -41,7 +47,7 @@ pub async fn converged(group: GroupId) {
     let request = Request::Admin(Admin::Status);
     operator::converged(group, None, async |attempt, server| {
         match attempt.call::<Service<Any>>(address(server), &request).await? {
-            Reply::Status { applied, members } => Some(Progress::Applied(applied, members)),
+            Reply::Status { applied, raft } => Some(Progress::Applied(applied, raft.membership)),
             Reply::Gone => Some(Progress::Gone),
             _ => None,
         }
@@ -53,16 +59,22 @@ fn address(server: u64) -> Addr {
     NodeId::new(server as u16).port(PORT)
 }
 
-async fn send_to_leader(group: GroupId, request: Admin) {
-    let request = Request::Admin(request);
-    operator::send_to_leader(group, async |attempt, server| {
+/// Asks the leader for a change, and waits until its status shows that the change is done.
+async fn change(group: GroupId, request: Admin, is_done: &dyn Fn(&Overview) -> bool) -> bool {
+    let (request, status) = (Request::Admin(request), Request::Admin(Admin::Status));
+    let leader = operator::send_to_leader(group, async |attempt, server| {
         match attempt.call::<Service<Any>>(address(server), &request).await {
             Some(Reply::Begun) => Ok(()),
             Some(Reply::Elsewhere(other)) => Err(other),
             _ => Err(None),
         }
+    });
+    let Some(leader) = leader.await else { return false };
+    operator::is_completed(group, async |attempt| {
+        let reply = attempt.call::<Service<Any>>(address(leader), &status).await;
+        matches!(reply, Some(Reply::Status { raft, .. }) if is_done(&raft))
     })
-    .await;
+    .await
 }
 
 /// Stands for the state machine of any group. An operator's requests, and the replies to them, have nothing of a state

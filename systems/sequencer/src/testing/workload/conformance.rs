@@ -115,7 +115,8 @@ async fn operations(leader: u64, follower: u64, all: &[u64]) {
     expect!(change(leader, &[], &[]), Reply::Elsewhere(_));
     for learners in [&[][..], &[follower]] {
         expect!(change(leader, &[leader], learners), Reply::Begun);
-        expect!(admin(leader, Admin::Status), Reply::Status { members, .. } if members.len() == 1 + learners.len());
+        let size = 1 + learners.len();
+        expect!(admin(leader, Admin::Status), Reply::Status { raft, .. } if raft.membership.members().count() == size);
         expect!(admin(leader, Admin::Transfer(follower)), Reply::Elsewhere(_));
     }
     expect!(ask(follower, Request::Open), Reply::Elsewhere(Some(to)) if *to == leader);

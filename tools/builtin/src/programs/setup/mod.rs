@@ -20,11 +20,10 @@ use check::recording::replicas::Round;
 use seedbed::scenario::Diagnostic;
 use seedbed::sync::mpsc;
 use seedbed::system::{
-    Excuse, ObligationKind, note_attempts, note_effects, note_excuse, only_actions_since, refuse, run_on,
-    setup_time_left, time_out_setup,
+    ObligationKind, note_attempts, note_effects, only_actions_since, refuse, run_on, setup_time_left, time_out_setup,
 };
 use seedbed::time::{self, Instant};
-use seedbed::{Client, NodeId, OpError, event, fs};
+use seedbed::{Client, NodeId, OpError, fs};
 
 use crate::programs::base::template::{CLIENT, Node, Values};
 use crate::programs::base::{PAUSE, record};
@@ -128,22 +127,13 @@ async fn after_start(params: &Rc<Params>) {
     }
 }
 
-/// The name of the event that occurs when an action has succeeded.
-pub(super) fn action_event(name: &str) -> String {
-    format!("action.{name}")
-}
-
-/// Runs the steps of an action.
-pub(super) async fn act(cx: Client<Params>, name: String) {
+/// Runs the steps of an action, and returns whether all have succeeded.
+pub(super) async fn act(cx: Client<Params>, name: String) -> bool {
     let index = record::begin_step(format!("the action `{name}`"), None);
     let steps = Steps { params: &cx.params, table: format!("actions.{name}"), deadline: None, recorded: Some(index) };
-    let result = count(ObligationKind::Action, &name, steps.run(&cx.params.actions[&name])).await;
+    let result = steps.run(&cx.params.actions[&name]).await;
     end(index, &result);
-    if result.is_ok() {
-        event::observe_named(&action_event(&name), toml::Table::new());
-    } else {
-        note_excuse(Excuse::FailedAction);
-    }
+    result.is_ok()
 }
 
 fn end(index: usize, result: &Result<(), Failed>) {
