@@ -24,7 +24,7 @@ use super::prepare::Prepared;
 use super::report::ProgramsReport;
 use super::{Scope, snapshots, warnings};
 use crate::scenario::when::prefix_in;
-use crate::scenario::{self, ScenarioError};
+use crate::scenario::{self, FaultRule, ScenarioError};
 use crate::system;
 
 /// A run whose code under test has been dropped.
@@ -72,8 +72,8 @@ impl<'a> Prepared<'a> {
     fn check_functions(&self) -> Result<(), ScenarioError> {
         let Some(runtime) = self.run.description.runtime() else { return Ok(()) };
         let mut problems = Vec::new();
-        for when in self.run.plan.faults.iter().filter_map(|rule| rule.when.as_ref()) {
-            let Some(name) = &when.get_ref().function else { continue };
+        for (_, when, span) in self.run.plan.faults.iter().flat_map(FaultRule::triggers) {
+            let Some(name) = &when.function else { continue };
             let is_known = match prefix_in(name) {
                 // A swarm asks this of any program, including one that has no symbols.
                 Some("") => true,
@@ -81,7 +81,7 @@ impl<'a> Prepared<'a> {
                 None => runtime.has_function(name, false),
             };
             if !is_known {
-                problems.push(scenario::unknown_function(name, &runtime.functions()).at(when.span()));
+                problems.push(scenario::unknown_function(name, &runtime.functions()).at(span));
             }
         }
         if problems.is_empty() { Ok(()) } else { Err(self.run.scenario.error(problems)) }

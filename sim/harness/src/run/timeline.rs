@@ -14,7 +14,7 @@ use super::injector::Rule;
 use super::options::{Capture, Variant, Worker};
 use super::prepare::Run;
 use super::{Execution, RunError, Scope};
-use crate::scenario::plan::What;
+use crate::scenario::plan::{Action, What};
 use crate::scenario::{Plan, Scenario, Targets};
 use crate::system::DynSystem;
 
@@ -28,6 +28,8 @@ pub struct Planned {
     /// The duration in nanoseconds, or `None` if the fault lasts until the end of the main phase. It is
     /// [`FOREVER_NS`](crate::scenario::FOREVER_NS) for a fault that is never undone.
     pub lasts_ns: Option<u64>,
+    /// What ends the fault before that duration is over, if the rule has `until`.
+    pub until: Option<String>,
     /// The trigger or condition, if the rule has one.
     pub waits_for: Option<String>,
     /// The fault, with its targets as written in the scenario.
@@ -115,8 +117,10 @@ fn known_times(rule: &Rule, main: u64, rules: &[Rule], times: &Map<&str, Vec<u64
 
 /// The duration of a rule's i-th occurrence as waiting rules see it, if that is known.
 fn length(rule: &Rule, i: u64) -> Option<u64> {
-    match rule.what(i) {
+    let Some((_, what)) = rule.alternative(i) else { return Some(0) };
+    match what {
         What::Fault(fault) if fault.is_momentary() => Some(0),
+        _ if rule.rule.until.is_some() => None,
         What::Fault(_) => Some(rule.lasts(i).unwrap_or(0)),
         What::Nemesis(nemesis) if nemesis.takes_time() => rule.lasts(i),
         // The number of its steps depends on the cluster.
@@ -126,9 +130,10 @@ fn length(rule: &Rule, i: u64) -> Option<u64> {
 
 fn one(rule: &Rule, i: u64, at_ns: Option<u64>) -> Planned {
     let list = |targets: &Targets| targets.to_string();
-    let what = match rule.what(i) {
-        What::Fault(fault) => fault.describe(list),
-        What::Nemesis(nemesis) => nemesis.describe(list),
+    let what = match rule.alternative(i) {
+        Some((_, What::Fault(fault))) => fault.describe(list),
+        Some((_, What::Nemesis(nemesis))) => nemesis.describe(list),
+        None => Action::NOTHING.to_owned(),
     };
     let mut waits: Vec<String> = Vec::new();
     if let Some(when) = &rule.rule.when {
@@ -144,5 +149,6 @@ fn one(rule: &Rule, i: u64, at_ns: Option<u64>) -> Planned {
     }
     waits.extend(rule.rule.during.as_ref().map(|during| format!("while `{}` is active", during.get_ref())));
     let waits_for = (!waits.is_empty()).then(|| waits.join(", "));
-    Planned { rule: rule.name.clone(), at_ns, lasts_ns: rule.lasts(i), waits_for, what }
+    let until = rule.rule.until.as_ref().map(|until| until.get_ref().to_string());
+    Planned { rule: rule.name.clone(), at_ns, lasts_ns: rule.lasts(i), until, waits_for, what }
 }

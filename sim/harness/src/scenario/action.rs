@@ -1,6 +1,6 @@
-//! `do = ..`: one fault or nemesis, or `one_of` several with weights.
+//! `do = ..`: one fault or nemesis, `one_of` several with weights, or `"nothing"`.
 //!
-//! Either is a table with its name as the only key. It is deserialized straight from the map, without the buffering of
+//! A fault is a table with its name as the only key. It is deserialized straight from the map, without the buffering of
 //! serde's untagged and flattened forms, so that every error keeps its exact span.
 
 use std::fmt;
@@ -15,11 +15,15 @@ use super::plan::{Action, Weighted, What};
 use super::target::Targets;
 
 impl Action {
+    /// How a scenario writes [`Action::Nothing`].
+    pub(crate) const NOTHING: &str = "nothing";
+
     /// All alternatives.
     pub(crate) fn all(&self) -> Vec<&What> {
         match self {
             Action::Always(what) => vec![what],
             Action::OneOf(choices) => choices.iter().map(|choice| &choice.what).collect(),
+            Action::Nothing => Vec::new(),
         }
     }
 }
@@ -136,6 +140,14 @@ impl<'de> Visitor<'de> for ActionVisitor {
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a fault such as { crash = \"primary\" }")
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<Action, E> {
+        if text == Action::NOTHING {
+            Ok(Action::Nothing)
+        } else {
+            Err(E::invalid_type(de::Unexpected::Str(text), &self))
+        }
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Action, A::Error> {

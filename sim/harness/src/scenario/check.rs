@@ -63,8 +63,8 @@ pub(super) fn unknown_names(
             }
             names.what(what, &within);
         }
-        if let Some(when) = &rule.when {
-            names.when(when.get_ref(), &when.span());
+        for (_, when, span) in rule.triggers() {
+            names.when(when, &span);
         }
     }
     names.crash_states(plan);

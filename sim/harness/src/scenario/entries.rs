@@ -7,9 +7,10 @@ use serde::de::value::{Error, StrDeserializer};
 use toml::Spanned;
 
 use super::error::Diagnostic;
+use super::target::Target;
 use crate::document::{Table, Value};
 
-/// Drops the entries that have `enabled = false`, and the faults that wait for a dropped one and so can never happen.
+/// Drops the entries that have `enabled = false`, and the faults that wait for a dropped one or refer to its nodes.
 /// Faults that have no name get their position in the file, `fault-1`, before any is dropped.
 pub(super) fn remove_disabled(root: &mut Table) -> Vec<Diagnostic> {
     name_faults(root);
@@ -30,19 +31,31 @@ pub(super) fn remove_disabled(root: &mut Table) -> Vec<Diagnostic> {
             enabled
         });
     }
-    loop {
-        let before = dropped.len();
+    let mut before = 0;
+    while dropped.len() > before {
+        before = dropped.len();
         retain(root, "fault", |entry| {
             let waits_for = |key| text(entry, key).is_some_and(|name| dropped.contains(&name));
-            let waits = waits_for("after") || waits_for("while");
+            let waits = ["after", "while", "until"].into_iter().any(waits_for)
+                || entry.values().any(|value| refers_to(value.get_ref(), &dropped));
             if waits {
                 dropped.extend(text(entry, "name"));
             }
             !waits
         });
-        if dropped.len() == before {
-            return problems;
+    }
+    problems
+}
+
+/// Whether a value contains a target that refers to one of these faults.
+fn refers_to(value: &Value, faults: &Set<String>) -> bool {
+    match value {
+        Value::String(text) if faults.iter().any(|fault| text.contains(fault.as_str())) => {
+            text.parse().is_ok_and(|target: Target| target.references().any(|(_, fault)| faults.contains(fault)))
         }
+        Value::Array(array) => array.iter().any(|value| refers_to(value.get_ref(), faults)),
+        Value::Table(table) => table.values().any(|value| refers_to(value.get_ref(), faults)),
+        _ => false,
     }
 }
 

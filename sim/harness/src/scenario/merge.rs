@@ -37,7 +37,7 @@ pub(super) fn overlay(base: &mut Table, own: Table, parent: &str) {
         // The key is inserted again, so that it has the span of the new value.
         if let Some(inherited) = base.remove(&key) {
             let name = key.get_ref().as_str();
-            let is_whole = parent == "files" || (parent == "fault" && matches!(name, "do" | "when"));
+            let is_whole = parent == "files" || (parent == "fault" && matches!(name, "do" | "when" | "until"));
             match (inherited.into_inner(), value.get_mut()) {
                 (Value::Array(inherited), Value::Array(own)) if parent.is_empty() && !own.is_empty() => {
                     *own = overlay_entries(inherited, mem::take(own), name);

@@ -59,7 +59,7 @@ pub use seedbed_core::base::{Diagnostic, Level};
 pub use source::Source;
 pub use swarm::declared_draw;
 pub use target::Targets;
-pub use when::{MessagePattern, When};
+pub use when::{MessagePattern, Until, When};
 
 #[cfg(test)]
 mod tests;

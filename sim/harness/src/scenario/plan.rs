@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::ops::Range;
 
 use schemars::JsonSchema;
 use seedbed_core::api::fs::DiskConfig;
@@ -20,7 +21,7 @@ use super::known::Known;
 use super::max_down::MaxDown;
 use super::schema;
 use super::target::Targets;
-use super::when::When;
+use super::when::{Edge, Until, When};
 use crate::system::{Description, Instance, NodeSpec, Swarm};
 
 /// A scenario with the draws of one seed applied. Only the targets and times of faults remain to be drawn.
@@ -369,7 +370,7 @@ impl WorkloadTable {
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FaultRule {
-    /// The name of the rule, which `after`, `while` and reports use, and from which its random draws are derived. The
+    /// The name of the rule, which other rules and reports use, and from which its random draws are derived. The
     /// default is its position in the file, such as `fault-1`. Disabled rules are counted too.
     #[serde(default)]
     #[schemars(with = "Option<String>")]
@@ -387,7 +388,7 @@ pub struct FaultRule {
     #[serde(default)]
     #[schemars(with = "Option<When>")]
     pub when: Option<Spanned<When>>,
-    /// Fires when the named fault is undone or, if that fault has no `for`, as soon as it has fired.
+    /// Fires when the named fault is undone or, if that fault has neither `for` nor `until`, as soon as it has fired.
     #[serde(default)]
     #[schemars(with = "Option<String>")]
     pub after: Option<Spanned<String>>,
@@ -402,10 +403,16 @@ pub struct FaultRule {
     /// the heal, and the other nodes must make progress without those that it affects.
     #[serde(default, rename = "for")]
     pub lasts: Option<Every>,
+    /// Ends the fault at the next match of a trigger, or at the end of the named fault. `for` is then its longest
+    /// duration.
+    #[serde(default)]
+    #[schemars(with = "Option<Until>")]
+    pub until: Option<Spanned<Until>>,
     /// The maximum number of times that the rule fires. The default is 1, or unlimited with `every`.
     #[serde(default)]
     pub times: Option<u64>,
-    /// The fault or nemesis to inject. With `one_of`, an alternative is drawn each time the rule fires.
+    /// The fault or nemesis to inject. With `one_of`, an alternative is drawn each time the rule fires. With
+    /// `"nothing"`, the rule only marks a moment for other rules.
     #[serde(rename = "do")]
     #[schemars(with = "Action")]
     pub what: Spanned<Action>,
@@ -415,6 +422,25 @@ pub struct FaultRule {
     /// (Unstable) The exact moment at which the fault fires. It is allowed only in frozen files.
     #[serde(default)]
     pub exact: Option<Exact>,
+}
+
+impl FaultRule {
+    /// The trigger of `when` or of `until`, with its span.
+    pub(crate) fn trigger(&self, edge: Edge) -> Option<(&When, Range<usize>)> {
+        match edge {
+            Edge::When => self.when.as_ref().map(|when| (when.get_ref(), when.span())),
+            Edge::Until => self.until.as_ref().and_then(|until| match until.get_ref() {
+                Until::Match(when) => Some((&**when, until.span())),
+                Until::Fault(_) => None,
+            }),
+        }
+    }
+
+    /// All triggers. That of `until` comes first, so that the match which starts a fault does not also end it.
+    pub(crate) fn triggers(&self) -> impl Iterator<Item = (Edge, &When, Range<usize>)> {
+        let each = |edge| self.trigger(edge).map(|(when, span)| (edge, when, span));
+        [Edge::Until, Edge::When].into_iter().filter_map(each)
+    }
 }
 
 /// A duration that is either fixed (`"2s"`) or drawn at each use (`{ draw = ["1s", "4s"] }`).
@@ -498,6 +524,8 @@ pub enum Action {
     Always(What),
     /// The rule draws one of several weighted alternatives each time.
     OneOf(Vec<Weighted>),
+    /// The rule injects no fault. Other rules can follow it, and refer to its match.
+    Nothing,
 }
 
 /// One fault, or a nemesis that injects several faults.

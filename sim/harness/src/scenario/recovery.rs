@@ -50,6 +50,11 @@ impl Suppressed {
         self.triggers.contains(&entry.start)
     }
 
+    /// Whether any entry may have lost its trigger.
+    pub(super) fn has_lost_triggers(&self) -> bool {
+        !self.triggers.is_empty()
+    }
+
     /// Suppresses further errors in a unit.
     fn add(&mut self, tree: &Table, unit: &[Step]) {
         let keys = keys(unit);

@@ -198,6 +198,7 @@ schemas! {
         }
         let choices = json!({ "description": "Alternatives, one of which is drawn each time the rule fires", "type": "array", "items": { "anyOf": weighted } });
         let one_of = json!({ "type": "object", "properties": { "one_of": choices }, "required": ["one_of"], "additionalProperties": false });
-        json_schema!({ "anyOf": plain.into_iter().chain([one_of]).collect::<Vec<_>>() })
+        let nothing = json!({ "const": Action::NOTHING });
+        json_schema!({ "anyOf": plain.into_iter().chain([one_of, nothing]).collect::<Vec<_>>() })
     };
 }

@@ -19,10 +19,11 @@ pub struct Targets(pub(crate) Vec<Target>);
 /// An expression that selects nodes.
 ///
 /// ```text
-/// target = term { "&" term }                  the nodes that all terms stand for
-/// term   = ["!"] (name | groups | draw)       with `!`, all nodes but these
+/// target = term { "&" term }                     the nodes that all terms stand for
+/// term   = ["!"] (name | groups | past | draw)   with `!`, all nodes but these
 /// name   = "all" | "rest" | "self" | node | group | role | zone | selector | glob
 /// groups = "group" "(" target ")"
+/// past   = ("node" | "peer" | "victims") "(" fault ")"
 /// draw   = "random" "(" [number ","] target ")" | ("minority" | "majority") "(" target ")"
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,6 +37,8 @@ pub(crate) enum Target {
     /// A node (`server-0`), a group (`shard-1`), a role (`server`), a zone (`zone-1`), a selector (`primary`) or a glob
     /// (`server-*`): distinguished when resolved.
     Name(String),
+    /// The nodes that had a part in the latest firing of the rule with this name.
+    Reference(Party, String),
     /// All nodes of the groups that these nodes belong to.
     Group(Box<Target>),
     /// Every node that is not among these.
@@ -49,6 +52,29 @@ pub(crate) enum Target {
         /// The pool to draw from. For `zone`, all nodes of `count` zones are selected.
         of: Box<Target>,
     },
+}
+
+/// The part that a node has in the firing of a rule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Party {
+    /// The trigger has matched on it.
+    Node,
+    /// It is the other end of the message that has matched.
+    Peer,
+    /// The fault has hit it.
+    Victims,
+}
+
+impl Party {
+    const ALL: [Party; 3] = [Party::Node, Party::Peer, Party::Victims];
+
+    fn name(self) -> &'static str {
+        match self {
+            Party::Node => "node",
+            Party::Peer => "peer",
+            Party::Victims => "victims",
+        }
+    }
 }
 
 /// How many nodes to draw.
@@ -94,9 +120,17 @@ impl Target {
         match self {
             Target::Group(of) | Target::Not(of) | Target::Random { of, .. } => parts.extend(of.parts()),
             Target::And(terms) => parts.extend(terms.iter().flat_map(Target::parts)),
-            Target::All | Target::Rest | Target::This | Target::Name(_) => {}
+            Target::All | Target::Rest | Target::This | Target::Name(_) | Target::Reference(..) => {}
         }
         parts
+    }
+
+    /// The rules that the target refers to.
+    pub(crate) fn references(&self) -> impl Iterator<Item = (Party, &str)> {
+        self.parts().into_iter().filter_map(|part| match part {
+            Target::Reference(party, rule) => Some((*party, rule.as_str())),
+            _ => None,
+        })
     }
 
     /// All names in the target, each with whether it is inside a draw.
@@ -106,7 +140,7 @@ impl Target {
             Target::Group(of) | Target::Not(of) => of.names(),
             Target::And(terms) => terms.iter().flat_map(Target::names).collect(),
             Target::Random { of, .. } => of.names().into_iter().map(|(name, _)| (name, true)).collect(),
-            Target::All | Target::Rest | Target::This => Vec::new(),
+            Target::All | Target::Rest | Target::This | Target::Reference(..) => Vec::new(),
         }
     }
 
@@ -120,7 +154,7 @@ impl Target {
             ),
             Target::Not(of) => of.has(node).map(|is_named| !is_named),
             Target::And(terms) => terms.iter().map(|term| term.has(node)).reduce(|a, b| Some(a? && b?)).flatten(),
-            Target::Rest | Target::This | Target::Group(_) | Target::Random { .. } => None,
+            Target::Rest | Target::This | Target::Reference(..) | Target::Group(_) | Target::Random { .. } => None,
         }
     }
 }
@@ -177,13 +211,17 @@ fn parse_term(term: &str, whole: &str) -> Result<Target, Diagnostic> {
     }
     let Some((function, rest)) = term.split_once('(') else { return plain(term) };
     let function = function.trim();
-    if function != GROUP && !DRAWS.contains(&function) {
-        let help = suggest(function, "target functions", DRAWS.into_iter().chain([GROUP]));
+    let functions = || DRAWS.into_iter().chain([GROUP]).chain(Party::ALL.map(Party::name));
+    if functions().all(|known| known != function) {
+        let help = suggest(function, "target functions", functions());
         return Err(Diagnostic::error(format!("unknown target `{whole}`")).help(help));
     }
     let Some(arguments) = rest.trim_end().strip_suffix(')') else {
         return Err(Diagnostic::error(format!("the target `{whole}` does not end with `)`")));
     };
+    if let Some(party) = Party::ALL.into_iter().find(|party| party.name() == function) {
+        return Ok(Target::Reference(party, arguments.trim().to_owned()));
+    }
     let (count, of) = match (function, &split(arguments, ',')[..]) {
         (GROUP, [of]) => return Ok(Target::Group(Box::new(of.parse()?))),
         ("random", [_]) => (Count::Nodes(1), arguments),
@@ -242,6 +280,7 @@ impl fmt::Display for Target {
             Target::Rest => f.write_str("rest"),
             Target::This => f.write_str("self"),
             Target::Name(name) => f.write_str(name),
+            Target::Reference(party, rule) => write!(f, "{}({rule})", party.name()),
             Target::Group(of) => write!(f, "{GROUP}({of})"),
             Target::Not(of) => write!(f, "!{of}"),
             Target::And(terms) => {
@@ -343,6 +382,8 @@ mod tests {
             "group(self)",
             "random(group(self) & !self)",
             "group(random(shard))",
+            "peer(snapshot)",
+            "random(group(node(snapshot)) & !victims(cut))",
         ] {
             assert_eq!(text.parse::<Target>().unwrap().to_string(), text);
         }

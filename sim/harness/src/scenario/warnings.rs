@@ -187,8 +187,8 @@ impl Linter<'_, '_> {
     fn counters(&self) -> Vec<String> {
         let mut names = counted(&self.description.ops);
         names.extend(self.description.events.iter().map(|event| event.name.clone()));
-        let rules = self.plan.faults.iter().filter_map(|rule| rule.name.as_ref());
-        names.extend(rules.filter_map(|name| counted_as(name.get_ref())));
+        let rules = self.plan.faults.iter().filter(|rule| *rule.what.get_ref() != Action::Nothing);
+        names.extend(rules.filter_map(|rule| counted_as(rule.name.as_ref()?.get_ref())));
         names
     }
 
@@ -220,7 +220,7 @@ impl Linter<'_, '_> {
         let tree = self.warnings.tree;
         let what = rule.what.span();
         let all = rule.what.get_ref().all();
-        if rule.lasts.is_some() {
+        if rule.lasts.is_some() && !all.is_empty() {
             let mut entries = self.warnings.entries("fault");
             let entry = entries.find(|entry| entry.get("do").is_some_and(|action| action.span() == what));
             let place = entry.and_then(|entry| entry.get("for")).map_or(what.clone(), Spanned::span);
@@ -253,8 +253,8 @@ impl Linter<'_, '_> {
                 What::Nemesis(nemesis) => self.nemesis(nemesis, &within),
             }
         }
-        if let Some(when) = &rule.when {
-            self.when(when.get_ref(), &when.span());
+        for (_, when, span) in rule.triggers() {
+            self.when(when, &span);
         }
     }
 

@@ -1,4 +1,4 @@
-//! `when = ..`: what a rule waits for.
+//! `when = ..` and `until = ..`: what a rule waits for.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,6 +7,8 @@ use regex_lite::{Regex, RegexBuilder};
 use schemars::JsonSchema;
 use seedbed_core::base::Diagnostic;
 use seedbed_core::base::message_type::SEPARATOR;
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::schema;
@@ -50,6 +52,61 @@ pub struct When {
     #[serde(rename = "where", skip_serializing_if = "toml::Table::is_empty")]
     #[schemars(with = "schema::Table")]
     pub fields: toml::Table,
+}
+
+/// What ends a fault before its `for` is over.
+#[derive(Clone, Debug, PartialEq, JsonSchema)]
+#[serde(untagged)]
+pub enum Until {
+    /// The end of the fault with this name, as in `after`.
+    Fault(String),
+    /// A match of this trigger.
+    Match(Box<When>),
+}
+
+impl<'de> Deserialize<'de> for Until {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Until, D::Error> {
+        // An untagged enum would lose the spans of errors in the trigger.
+        struct UntilVisitor;
+        impl<'de> Visitor<'de> for UntilVisitor {
+            type Value = Until;
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a trigger such as { event = \"raft.committed\" }, or the name of a fault")
+            }
+            fn visit_str<E: Error>(self, name: &str) -> Result<Until, E> {
+                Ok(Until::Fault(name.to_owned()))
+            }
+            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Until, A::Error> {
+                Box::deserialize(MapAccessDeserializer::new(map)).map(Until::Match)
+            }
+        }
+        deserializer.deserialize_any(UntilVisitor)
+    }
+}
+
+impl fmt::Display for Until {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Until::Fault(name) => write!(f, "the end of `{name}`"),
+            Until::Match(when) => when.fmt(f),
+        }
+    }
+}
+
+/// The two keys of a rule that can have a trigger.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Edge {
+    When,
+    Until,
+}
+
+impl Edge {
+    pub(crate) fn key(self) -> &'static str {
+        match self {
+            Edge::When => "when",
+            Edge::Until => "until",
+        }
+    }
 }
 
 /// What a trigger waits for: the one key of [`When`] that does not narrow it.
@@ -114,20 +171,27 @@ impl Awaited<'_> {
     }
 }
 
+impl fmt::Display for Awaited<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Awaited::Event(name) => f.write_str(name),
+            Awaited::Op(kind) => write!(f, "the operation {kind}"),
+            Awaited::Reply(kind) => write!(f, "the reply to {kind}"),
+            Awaited::Sent(pattern) => write!(f, "the sending of `{}`", pattern.as_str()),
+            Awaited::Delivered(pattern) => write!(f, "the delivery of `{}`", pattern.as_str()),
+            Awaited::SyscallEntry(name) => write!(f, "the entry to {name}"),
+            Awaited::SyscallExit(name) => write!(f, "the exit from {name}"),
+            Awaited::Function(name) => write!(f, "the call of {name}"),
+        }
+    }
+}
+
 /// Describes the trigger: `pb.applied number 20 on backup`.
 impl fmt::Display for When {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.awaited().next() {
-            None => Ok(()),
-            Some(Awaited::Event(name)) => f.write_str(name),
-            Some(Awaited::Op(kind)) => write!(f, "the operation {kind}"),
-            Some(Awaited::Reply(kind)) => write!(f, "the reply to {kind}"),
-            Some(Awaited::Sent(pattern)) => write!(f, "the sending of `{}`", pattern.as_str()),
-            Some(Awaited::Delivered(pattern)) => write!(f, "the delivery of `{}`", pattern.as_str()),
-            Some(Awaited::SyscallEntry(name)) => write!(f, "the entry to {name}"),
-            Some(Awaited::SyscallExit(name)) => write!(f, "the exit from {name}"),
-            Some(Awaited::Function(name)) => write!(f, "the call of {name}"),
-        }?;
+        if let Some(awaited) = self.awaited().next() {
+            awaited.fmt(f)?;
+        }
         if let Some(nth) = self.nth.filter(|nth| *nth > 1) {
             write!(f, " number {nth}")?;
         }

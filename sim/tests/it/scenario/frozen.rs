@@ -95,6 +95,18 @@ times = 2
 do = { clog = { from = "server-0", to = "all" } }
 for = "30ms"
 [[fault]]
+name = "waiting"
+every = { draw = ["200ms", "600ms"] }
+when = { delivered = "Put" }
+until.one_of = [{ event = "toy.beat", nth = 2 }, { sent = "Gossip", peer = "self" }, { event = "sim.booted" }, "often"]
+for = "400ms"
+do = { one_of = [{ crash = "self" }, { isolate = "peer(waiting)" }, { message = "delay" }, { swizzle = "server" }] }
+[[fault]]
+after = "waiting"
+times = 5
+for = "20ms"
+do = { pause = "node(waiting)" }
+[[fault]]
 name = "upgrade"
 at = "2s"
 do = { crash_loop = { nodes = "server", up = "10ms", down = "20ms", rolling = true } }

@@ -12,6 +12,7 @@ mod power;
 mod restarts;
 mod rules;
 mod store;
+mod stories;
 mod swarms;
 mod timeline;
 mod toy;

@@ -441,7 +441,7 @@ fn a_fault_that_never_fired_fails_an_expectation_and_the_failure_says_why() {
     let report = run("none", &format!("{MAIN}{rule}[expect.run]\ncrash = 1\nops_ok = 10\n"));
     let failure = report.failure.unwrap();
     assert_eq!(failure.signature, "expect:crash");
-    assert!(failure.explanation.contains("fault-1 never fired (its trigger matched"), "{}", failure.explanation);
+    assert!(failure.explanation.contains("fault-1 never fired: the last condition"), "{}", failure.explanation);
     assert_eq!(run("none", &format!("{MAIN}{rule}[expect.run]\nops_ok = 10\n")).failure, None);
     assert_eq!(
         run("none", &format!("{MAIN}[expect.run]\nops_ok = 100000\n")).failure.unwrap().signature,

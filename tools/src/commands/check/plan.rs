@@ -72,6 +72,7 @@ fn line(preview: &Preview<'_>) -> serde_json::Value {
             "rule": planned.rule,
             "at_ns": planned.at_ns,
             "for_ns": planned.lasts_ns,
+            "until": planned.until,
             "waits_for": planned.waits_for,
             "what": planned.what,
         })
@@ -128,12 +129,16 @@ fn workload(table: &WorkloadTable) -> String {
 fn rules(planned: &[Planned]) -> String {
     let width = planned.iter().map(|planned| planned.rule.chars().count()).max().unwrap_or(0);
     let mut text = String::new();
-    for Planned { rule, at_ns, lasts_ns, waits_for, what } in planned {
+    for Planned { rule, at_ns, lasts_ns, until, waits_for, what } in planned {
         let lasts = lasts_ns.as_ref().map_or(String::new(), |ns| match *ns {
             FOREVER_NS => " forever".to_owned(),
             ns => format!(" for {:#}", Time::from_nanos(ns)),
         });
-        let did = format!("{rule:<width$}  {what}{lasts}");
+        let until = until.as_ref().map_or(String::new(), |until| match lasts_ns {
+            Some(_) => format!(" or until {until}"),
+            None => format!(" until {until}"),
+        });
+        let did = format!("{rule:<width$}  {what}{lasts}{until}");
         text += &match (at_ns, waits_for) {
             (Some(at), None) => format!("  {:>14}  {did}\n", Stamp(*at)),
             (Some(at), Some(waits)) => format!("  {:>14}  {did}, {}\n", Stamp(*at), waits.dimmed()),

@@ -64,7 +64,7 @@ fn a_function_of_the_executable_or_of_a_library_is_a_failpoint() {
 fn a_prefix_matches_the_first_call_of_each_function_in_the_run() {
     let matches = |when: &str, faults: &str| {
         let out = replay(&format!("{when}, nth = 9999"), &format!("{KILL}\n{faults}"), "").expect(Exit::Passed).out;
-        let count = out.split_once("its trigger matched ").map(|(_, rest)| rest.split(' ').next().unwrap().parse());
+        let count = out.split_once("that was only match ").map(|(_, rest)| rest.split(' ').next().unwrap().parse());
         count.map_or(0, Result::<u32, _>::unwrap)
     };
     let prefix = "function = 'store::data::Session::exe*'";
@@ -154,7 +154,7 @@ fn go_functions_are_found_in_a_stripped_file_and_entered_once_for_each_call() {
     let fault = "[[fault]]\nwhen = { function = 'http.(*Client).do', nth = 1000 }\ndo.crash = 'self'";
     let scenario =
         format!("[system.roles.client]\ncount = 1\ncommand = '{}'\nargs = ['web']\n{fault}", subject.display());
-    assert_has(&on(&scenario, "replay FILE 1").out, &["its trigger matched 150 of 1000 times"]);
+    assert_has(&on(&scenario, "replay FILE 1").out, &["that was only match 150 of 1000"]);
 }
 
 /// A program that makes a link `/data` to `/real`, and then changes the file `log` in it in many ways, once each.

@@ -13,7 +13,9 @@ use seedbed_core::fault::Fault;
 use seedbed_core::fault::nemesis::NemesisRun;
 use seedbed_core::world;
 
+use super::ending::Ending;
 use super::rule::{Alternative, Rule};
+use super::targets::Matched;
 use crate::scenario::plan::{Exact, FOREVER_NS};
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -26,16 +28,18 @@ pub(super) enum Due {
     Step { firing: u32 },
     /// A nemesis ends.
     Over { firing: u32 },
-    /// A rule is due. `about` is the node that triggered it.
-    Fire { rule: usize, sequence: u64, about: Option<NodeId> },
+    /// A rule is due. `about` is where its trigger has matched.
+    Fire { rule: usize, sequence: u64, about: Option<Matched> },
 }
 
 /// An active fault.
 pub(super) struct Active {
     pub of: Alternative,
     pub fault: Fault<Vec<NodeId>>,
-    /// Whether the rule's firing ends with this fault; false for a step of a nemesis.
-    pub ends_rule: bool,
+    /// The nemesis of which it is a step. Without one, the rule's firing ends with this fault.
+    pub firing: Option<u32>,
+    /// Its index among the injected faults.
+    pub injected: usize,
     /// The counter of the fault's effects at its beginning.
     pub before: u64,
     /// The virtual time at which it must end, unless the main phase ends earlier; `None` if it lasts to the heal,
@@ -49,6 +53,8 @@ pub(super) struct Firing {
     pub progress: NemesisRun,
     /// The virtual time at which it ends.
     pub ends: u64,
+    /// Whether `until` has ended it, so that it takes no further step.
+    pub is_cut_short: bool,
 }
 
 /// An injected fault.
@@ -71,10 +77,14 @@ pub(super) struct State {
     pub active: Map<u32, Active>,
     pub firings: Map<u32, Firing>,
     pub begun: u32,
+    /// The faults and nemeses that wait for their `until`.
+    pub endings: Vec<Ending>,
     pub injected: Vec<InjectedFault>,
     /// Triggers that matched while a fault was being applied; they fire afterwards.
     pub waiting: Vec<(usize, Moment)>,
     pub applying: bool,
+    /// The nemesis whose step is being applied.
+    pub stepping: Option<u32>,
     /// Whether a rule is firing at an occurrence, which is in the middle of a poll or of a delivery.
     pub is_at_occurrence: bool,
     pub in_main: bool,
@@ -106,17 +116,17 @@ impl State {
     }
 
     /// Schedules a rule whose trigger has matched on a node.
-    pub(super) fn schedule_triggered(&mut self, at: u64, index: usize, node: NodeId) {
+    pub(super) fn schedule_triggered(&mut self, at: u64, index: usize, about: Matched) {
         // Counted now, so that a storm of matches before the delay is over fires it no more often than `times`.
         let rule = &mut self.rules[index];
         if rule.fired + rule.scheduled < rule.times() {
             rule.scheduled += 1;
-            self.schedule(at, index, Some(node));
+            self.schedule(at, index, Some(about));
         }
     }
 
     /// Schedules a rule for that time.
-    pub(super) fn schedule(&mut self, at: u64, rule: usize, about: Option<NodeId>) {
+    pub(super) fn schedule(&mut self, at: u64, rule: usize, about: Option<Matched>) {
         self.sequence += 1;
         let sequence = self.sequence;
         self.push(at, Due::Fire { rule, sequence, about });
@@ -142,6 +152,11 @@ impl State {
     pub(super) fn await_exact_fault(&mut self) {
         let next = self.exact_faults.last().map(|(exact, _)| (exact.poll, exact.observation));
         world::with(|world| world.faults.next_exact = next);
+    }
+
+    /// The index of the rule with this name.
+    pub(super) fn rule_named(&self, name: &str) -> Option<usize> {
+        self.rules.iter().position(|rule| rule.name == name)
     }
 
     /// Whether a fault or a nemesis of that rule is active.

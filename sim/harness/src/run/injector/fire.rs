@@ -9,7 +9,9 @@ use seedbed_core::trace::Kind;
 use seedbed_core::world;
 
 use super::agenda::{Active, Due, Firing, InjectedFault};
+use super::ending::Subject;
 use super::rule::Alternative;
+use super::targets::{Involved, Matched};
 use super::{Injector, budget, targets};
 use crate::scenario::plan::{Exact, FOREVER_NS, What};
 use crate::scenario::target::Targets;
@@ -30,34 +32,40 @@ pub(super) enum Point<'a> {
 struct Cause<'a> {
     of: Alternative,
     point: Point<'a>,
-    /// Whether the rule's firing ends with this fault.
-    ends_rule: bool,
+    matched: Option<Matched>,
+    /// The nemesis of which the fault is a step. Without one, the rule's firing ends with this fault.
+    firing: Option<u32>,
     /// The node between the sides, if the fault is the partition of a `bridge`.
     bridge: Option<NodeId>,
 }
 
 impl Injector {
     /// Fires a rule: draws the fault, resolves its targets, checks the budget, applies and records it.
-    pub(super) fn fire(&self, index: usize, point: Point<'_>, about: Option<NodeId>) {
-        let (of, what, lasts, i) = {
-            let mut state = self.state.borrow_mut();
-            let rule = &mut state.rules[index];
-            if !rule.may_fire() {
-                return;
-            }
-            // A timed rule draws by the number of its occurrence, so that a plan can predict the draws.
-            let i = if rule.rule.when.is_some() { rule.tried } else { rule.times_due.saturating_sub(1) };
-            rule.tried += 1;
-            let (alternative, what) = rule.alternative(i);
-            (Alternative { rule: index, index: alternative }, what.clone(), rule.lasts(i), i)
+    pub(super) fn fire(&self, index: usize, point: Point<'_>, matched: Option<Matched>) {
+        let mut state = self.state.borrow_mut();
+        let rule = &mut state.rules[index];
+        if !rule.may_fire() {
+            return;
+        }
+        // A timed rule draws by the number of its occurrence, so that a plan can predict the draws.
+        let i = if rule.rule.when.is_some() { rule.tried } else { rule.times_due.saturating_sub(1) };
+        rule.tried += 1;
+        let Some((alternative, what)) = rule.alternative(i) else {
+            rule.fired += 1;
+            rule.involved.matched = matched;
+            return state.over(index);
         };
-        let cause = Cause { of, point, ends_rule: true, bridge: None };
+        let (what, lasts, about) = (what.clone(), rule.lasts(i), Involved { matched, ..rule.involved.clone() });
+        drop(state);
+
+        let of = Alternative { rule: index, index: alternative };
+        let cause = Cause { of, point, matched, firing: None, bridge: None };
         match what {
-            What::Fault(fault) => match self.resolve_fault(fault, index, i, about) {
+            What::Fault(fault) => match self.resolve_fault(fault, i, &about) {
                 Ok(fault) => self.inject(cause, fault, lasts),
                 Err(why) => self.missed(of, why),
             },
-            What::Nemesis(nemesis) => self.begin(nemesis, cause, i, lasts, about),
+            What::Nemesis(nemesis) => self.begin(nemesis, cause, i, lasts, &about),
         }
     }
 
@@ -67,7 +75,7 @@ impl Injector {
     }
 
     /// Starts a nemesis. Its first step may happen now; later steps are on the agenda.
-    fn begin(&self, nemesis: Nemesis<Targets>, cause: Cause<'_>, i: u64, lasts: Option<u64>, about: Option<NodeId>) {
+    fn begin(&self, nemesis: Nemesis<Targets>, cause: Cause<'_>, i: u64, lasts: Option<u64>, about: &Involved) {
         let mut draw = self.state.borrow().rules[cause.of.rule].target_draws(i);
         let name = nemesis.name();
         let wanted = nemesis.nodes().to_string();
@@ -82,23 +90,27 @@ impl Injector {
         if progress.is_one_fault() {
             return self.inject(Cause { bridge: progress.bridge(), ..cause }, progress.next_step().fault, lasts);
         }
-        let firing = {
+        let (firing, first) = {
             let mut state = self.state.borrow_mut();
             state.begun += 1;
             let firing = state.begun;
             let first = progress.first();
-            state.rules[cause.of.rule].fired += 1;
-            state.firings.insert(firing, Firing { of: cause.of, progress, ends });
+            let rule = &mut state.rules[cause.of.rule];
+            rule.fired += 1;
+            rule.involved = Involved { victims: Vec::new(), ..about.clone() };
+            state.firings.insert(firing, Firing { of: cause.of, progress, ends, is_cut_short: false });
             if lasts.is_some() {
                 state.push(ends, Due::Over { firing });
             }
             if first > 0 {
                 state.push(now.saturating_add(first), Due::Step { firing });
-                return;
             }
-            firing
+            (firing, first)
         };
-        self.step(firing, cause.point);
+        if first == 0 {
+            self.step(firing, cause.point);
+        }
+        self.state.borrow_mut().await_until(cause.of.rule, Subject::Nemesis(firing));
     }
 
     /// Takes the next step of a nemesis.
@@ -107,13 +119,17 @@ impl Injector {
         let (Step { fault, lasts, then }, of, left, main_ends) = {
             let mut state = self.state.borrow_mut();
             let main_ends = state.main_ends;
-            let Some(Firing { of, progress, ends }) = state.firings.get_mut(&firing) else { return };
+            let Some(Firing { of, progress, ends, is_cut_short: false }) = state.firings.get_mut(&firing) else {
+                return;
+            };
             (progress.next_step(), *of, ends.saturating_sub(now), main_ends)
         };
         // No fault outlasts its nemesis. A fault that lasts to the heal needs no end of its own.
         let lasts = Some(lasts.min(left)).filter(|lasts| now.saturating_add(*lasts) < main_ends);
         match targets::hits(fault) {
-            Ok(fault) => self.inject(Cause { of, point, ends_rule: false, bridge: None }, fault, lasts),
+            Ok(fault) => {
+                self.inject(Cause { of, point, matched: None, firing: Some(firing), bridge: None }, fault, lasts)
+            }
             Err(why) => self.missed(of, why),
         }
         let mut state = self.state.borrow_mut();
@@ -129,15 +145,16 @@ impl Injector {
 
     /// Ends a nemesis.
     pub(super) fn end(&self, firing: u32) {
-        let firing = self.state.borrow_mut().firings.remove(&firing);
-        if let Some(firing) = firing {
-            self.over(firing.of.rule);
+        let mut state = self.state.borrow_mut();
+        if let Some(firing) = state.firings.remove(&firing) {
+            state.prune_endings();
+            state.over(firing.of.rule);
         }
     }
 
     /// Injects a fault, unless the budget refuses it.
     fn inject(&self, cause: Cause<'_>, fault: Fault<Vec<NodeId>>, lasts: Option<u64>) {
-        let Cause { of, point, ends_rule, bridge } = cause;
+        let Cause { of, point, matched, firing, bridge } = cause;
         // The `for` of a rule may be meant for its other alternatives.
         let lasts = lasts.filter(|_| !fault.is_momentary());
         let is_permanent = lasts == Some(FOREVER_NS);
@@ -170,7 +187,11 @@ impl Injector {
             attempts.made += 1;
             attempts.effective += 1;
             rule.injected += 1;
-            rule.fired += u64::from(ends_rule);
+            rule.involved.victims = budget::disabled_by(&fault);
+            if firing.is_none() {
+                rule.fired += 1;
+                rule.involved.matched = matched;
+            }
             let name = rule.name.clone();
             let text = match bridge {
                 Some(node) => format!("{text} via {}", self.roster.nodes[node.index()].name),
@@ -180,7 +201,8 @@ impl Injector {
             state.injected.push(InjectedFault { name, fault: fault.clone(), text, exact, when, lasts });
             let ends = lasts.map(|lasts| state.between_polls(exact.ns.saturating_add(lasts)));
             if !fault.is_momentary() {
-                state.active.insert(id, Active { of, fault: fault.clone(), ends_rule, before, ends });
+                let injected = state.injected.len() - 1;
+                state.active.insert(id, Active { of, fault: fault.clone(), firing, injected, before, ends });
             }
             if is_permanent {
                 faults::note_permanent_failures(&budget::disabled_by(&fault));
@@ -188,12 +210,20 @@ impl Injector {
                 state.push(ends, Due::Undo { id });
             }
             state.applying = true;
+            state.stepping = firing;
             faults::note_fault(&fault, state.has_active_fault());
         }
         fault::apply(id, &fault, &text, self);
-        self.state.borrow_mut().applying = false;
-        if ends_rule && lasts.is_none() {
-            self.over(of.rule);
+        let mut state = self.state.borrow_mut();
+        (state.applying, state.stepping) = (false, None);
+        if firing.is_some() {
+            return;
+        }
+        // What the fault itself has caused, such as `sim.crashed`, does not end it.
+        if !fault.is_momentary() && state.rules[of.rule].rule.until.is_some() {
+            state.await_until(of.rule, Subject::Fault(id));
+        } else if lasts.is_none() {
+            state.over(of.rule);
         }
     }
 
@@ -205,9 +235,10 @@ impl Injector {
     }
 
     pub(super) fn undo(&self, id: u32) {
-        let Some(Active { of, fault, ends_rule, before, ends }) = self.state.borrow_mut().active.remove(&id) else {
+        let Some(Active { of, fault, firing, before, ends, .. }) = self.state.borrow_mut().active.remove(&id) else {
             return;
         };
+        self.state.borrow_mut().prune_endings();
         self.assert_ends_now(id, ends);
         faults::note_change(self.state.borrow().has_active_fault());
         if let Some((count, means)) = fault.evidence()
@@ -222,9 +253,10 @@ impl Injector {
         self.state.borrow_mut().applying = true;
         fault::undo(id, &fault, self);
         world::drop_deferred();
-        self.state.borrow_mut().applying = false;
-        if ends_rule {
-            self.over(of.rule);
+        let mut state = self.state.borrow_mut();
+        state.applying = false;
+        if firing.is_none() {
+            state.over(of.rule);
         }
     }
 }

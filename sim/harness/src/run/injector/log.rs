@@ -9,11 +9,13 @@ use seedbed_core::base::{Counters, NodeId, Stamp, Time};
 use seedbed_core::fault::Fault;
 
 use super::agenda::InjectedFault;
+use super::occurrences::Matcher;
 use super::{Injector, Rule};
 use crate::run::obligations::Obligation;
 use crate::scenario::counters::counted_as;
 use crate::scenario::freeze::FrozenFault;
 use crate::scenario::plan::{Action, Every, FOREVER_NS};
+use crate::scenario::when::{Edge, Until};
 use crate::system::ObligationKind;
 use crate::system::obligations::Attempts;
 
@@ -46,10 +48,10 @@ impl Injector {
     }
 
     /// A line for each rule with faults that were skipped (refused by the budget, without a matching node) or never
-    /// fired.
+    /// fired, or whose `until` never matched.
     pub(crate) fn skipped(&self) -> Vec<String> {
         let state = self.state.borrow();
-        let is_short = |rule: &&Rule| !rule.skipped.is_empty() || rule.tried == 0;
+        let is_short = |rule: &&Rule| !rule.skipped.is_empty() || rule.tried == 0 || has_missed_until(rule);
         state.rules.iter().filter(is_short).map(summarize).collect()
     }
 
@@ -61,22 +63,27 @@ impl Injector {
                 ..Obligation::new(kind, name, attempts)
             };
             let faults = rule.attempts.iter().map(|(index, attempts)| match rule.rule.what.get_ref() {
-                Action::Always(_) => obligation(ObligationKind::Fault, &rule.name, *attempts),
+                Action::Always(_) | Action::Nothing => obligation(ObligationKind::Fault, &rule.name, *attempts),
                 Action::OneOf(_) => {
                     obligation(ObligationKind::Alternative, &format!("{}.one_of[{index}]", rule.name), *attempts)
                 }
             });
             // A nemesis may have begun too late for its first step.
-            let fired = if rule.attempts.is_empty() { 0 } else { rule.tried };
+            let is_late = rule.attempts.is_empty() && *rule.rule.what.get_ref() != Action::Nothing;
+            let fired = if is_late { 0 } else { rule.tried };
             let trigger = obligation(ObligationKind::Trigger, &rule.name, Attempts { made: fired, effective: fired });
-            [trigger].into_iter().chain(faults).collect()
+            let until = (rule.rule.until.is_some() && rule.injected > 0).then(|| {
+                let attempts = Attempts { made: rule.fired, effective: rule.ended_early };
+                obligation(ObligationKind::Trigger, &format!("{}.until", rule.name), attempts)
+            });
+            [trigger].into_iter().chain(until).chain(faults).collect()
         };
         self.state.borrow().rules.iter().map(of_rule).collect()
     }
 
     /// The types of the messages that triggers have looked at.
     pub(crate) fn message_types(&self) -> Set<MessageType> {
-        self.state.borrow().rules.iter().flat_map(|rule| rule.matcher.types_met()).collect()
+        self.state.borrow().rules.iter().flat_map(|rule| &rule.matchers).flat_map(Matcher::types_met).collect()
     }
 
     /// The kind and the time of each injected fault.
@@ -147,20 +154,23 @@ fn readable(ns: u64) -> String {
     if ns.is_multiple_of(1_000) { time.to_string() } else { time.rounded() }
 }
 
+fn has_missed_until(rule: &Rule) -> bool {
+    rule.rule.until.is_some() && rule.injected > 0 && rule.ended_early == 0
+}
+
 fn summarize(rule: &Rule) -> String {
-    let name = &rule.name;
-    let mut text = match (rule.tried, rule.injected) {
-        (0, _) => match &rule.rule.when {
-            Some(when) => {
-                let nth = when.get_ref().nth.unwrap_or(1);
-                let s = if nth == 1 { "" } else { "s" };
-                format!("{name} never fired (its trigger matched {} of {nth} time{s})", rule.matched)
-            }
-            None => format!("{name} never fired"),
-        },
-        (_, injected) => format!("{name} happened {}", times(injected)),
+    let (name, entry) = (&rule.name, &rule.rule);
+    let mut text = match (rule.tried, &entry.when, &entry.after) {
+        (0, ..) if rule.scheduled > 0 => format!("{name} never fired: the main phase ended before its `delay` did"),
+        (0, Some(_), _) => return format!("{name} never fired: {}", rule.explain_miss(Edge::When)),
+        (0, None, Some(after)) if rule.times_due == 0 => {
+            format!("{name} never fired: `{after}` did not end in the main phase")
+        }
+        (0, ..) => format!("{name} never fired"),
+        _ if *entry.what.get_ref() == Action::Nothing => format!("{name} happened {}", times(rule.fired)),
+        _ => format!("{name} happened {}", times(rule.injected)),
     };
-    if let Some(during) = rule.rule.during.as_ref().filter(|_| rule.outside > 0) {
+    if let Some(during) = entry.during.as_ref().filter(|_| rule.outside > 0) {
         text += &format!(", skipped {}: `{}` was not active", times(rule.outside), during.get_ref());
     }
     for (why, count) in &rule.skipped {
@@ -168,6 +178,13 @@ fn summarize(rule: &Rule) -> String {
     }
     if rule.idle > 0 {
         text += &format!(", {} without effect: {}", times(rule.idle), rule.idle_means);
+    }
+    if let Some(until) = entry.until.as_ref().filter(|_| has_missed_until(rule)) {
+        let reason = match until.get_ref() {
+            Until::Fault(other) => format!("`{other}` did not end while it was active"),
+            Until::Match(_) => rule.explain_miss(Edge::Until),
+        };
+        text += &format!(", and its `until` never ended it: {reason}");
     }
     text
 }

@@ -9,8 +9,10 @@
 
 mod agenda;
 mod budget;
+mod ending;
 mod fire;
 mod log;
+mod miss;
 mod occurrences;
 mod rule;
 mod targets;
@@ -160,6 +162,7 @@ impl Injector {
             // A supervisor's pending restart survives the heal.
             state.agenda.retain(|due| matches!(due.0.1, Due::Restart { .. }));
             state.firings.clear();
+            state.endings.clear();
             state.exact_faults.clear();
             state.active.iter().filter(|(_, active)| !active.is_permanent()).map(|(id, _)| *id).collect()
         };

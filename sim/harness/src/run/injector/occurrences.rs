@@ -14,15 +14,16 @@ use seedbed_core::base::message_type::{MessageType, SEPARATOR};
 use seedbed_core::observation::families::family_of;
 use seedbed_core::observation::occurrence::{Occurrence, OccurrenceListener, SeenCall, SeenMessage, Watch};
 use seedbed_core::world;
-use toml::{Spanned, Table, Value};
+use toml::{Table, Value};
 
 use super::fire::Point;
-use super::triggers::{Match, same};
+use super::targets::Matched;
+use super::triggers::{Candidate, Match, wrong_field};
 use super::{Injector, Rule};
 use crate::scenario::FaultRule;
-use crate::scenario::when::{Awaited, MessagePattern, PATH, When, prefix_in};
+use crate::scenario::when::{Awaited, Edge, MessagePattern, PATH, When, prefix_in};
 
-/// What a rule keeps in order to match occurrences.
+/// What a trigger keeps in order to match occurrences.
 #[derive(Default)]
 pub(super) struct Matcher {
     /// The system calls that its name stands for.
@@ -36,26 +37,29 @@ pub(super) struct Matcher {
 /// The occurrences that these rules wait for.
 pub(in crate::run) fn watch_of<'a>(rules: impl IntoIterator<Item = &'a FaultRule>) -> Watch {
     let mut all = Watch::default();
-    for when in rules.into_iter().filter_map(|rule| rule.when.as_ref()).map(Spanned::get_ref) {
-        let has_fields = !when.fields.is_empty();
-        let mut watch = Watch { message_fields: when.message().is_some() && has_fields, ..Watch::default() };
-        match when.awaited().next().expect("a trigger waits for something") {
-            Awaited::Event(_) | Awaited::Op(_) => {}
-            Awaited::Reply(_) => watch.replies = true,
-            Awaited::Sent(_) => watch.sends = true,
-            Awaited::Delivered(_) => watch.deliveries = true,
-            Awaited::SyscallEntry(name) | Awaited::SyscallExit(name) => {
-                watch.syscalls = family_of(name);
-                watch.paths.extend(when.fields.get(PATH).and_then(Value::as_str).map(str::to_owned));
-            }
-            Awaited::Function(name) => match prefix_in(name) {
-                Some(prefix) => watch.first_calls.push(prefix.to_owned()),
-                None => watch.functions.push(name.to_owned()),
-            },
-        }
-        all.add(&watch);
+    for (_, when, _) in rules.into_iter().flat_map(FaultRule::triggers) {
+        all.add(&watch_for(when));
     }
     all
+}
+
+fn watch_for(when: &When) -> Watch {
+    let mut watch = Watch { message_fields: when.message().is_some() && !when.fields.is_empty(), ..Watch::default() };
+    match when.awaited().next().expect("a trigger waits for something") {
+        Awaited::Event(_) | Awaited::Op(_) => {}
+        Awaited::Reply(_) => watch.replies = true,
+        Awaited::Sent(_) => watch.sends = true,
+        Awaited::Delivered(_) => watch.deliveries = true,
+        Awaited::SyscallEntry(name) | Awaited::SyscallExit(name) => {
+            watch.syscalls = family_of(name);
+            watch.paths.extend(when.fields.get(PATH).and_then(Value::as_str).map(str::to_owned));
+        }
+        Awaited::Function(name) => match prefix_in(name) {
+            Some(prefix) => watch.first_calls.push(prefix.to_owned()),
+            None => watch.functions.push(name.to_owned()),
+        },
+    }
+    watch
 }
 
 impl Injector {
@@ -63,10 +67,12 @@ impl Injector {
     pub(super) fn watch(self: &Rc<Self>) {
         let (mut all, mut watching) = (Watch::default(), Vec::new());
         for (index, rule) in self.state.borrow_mut().rules.iter_mut().enumerate() {
-            let watch = watch_of([&rule.rule]);
-            watching.extend((watch != Watch::default()).then_some(index));
-            all.add(&watch);
-            rule.matcher.calls = watch.syscalls;
+            for (edge, when, _) in rule.rule.triggers() {
+                let watch = watch_for(when);
+                watching.extend((watch != Watch::default()).then_some((index, edge)));
+                all.add(&watch);
+                rule.matchers[edge as usize].calls = watch.syscalls;
+            }
         }
         let (injector, is_watching) = (Rc::downgrade(self), !watching.is_empty());
         let listener = move |node: NodeId, occurrence: Occurrence<'_>| {
@@ -77,7 +83,7 @@ impl Injector {
         world::listen_to_occurrences(all, is_watching.then(|| Rc::new(listener) as OccurrenceListener));
     }
 
-    fn occurred(&self, watching: &[usize], node: NodeId, occurrence: Occurrence<'_>) {
+    fn occurred(&self, watching: &[(usize, Edge)], node: NodeId, occurrence: Occurrence<'_>) {
         let now = world::now();
         let message = match occurrence {
             Occurrence::Sent(message) | Occurrence::Delivered(message) => Some(message),
@@ -85,26 +91,25 @@ impl Injector {
         };
         let (peer, message_type) = (message.map(|it| it.peer), message.and_then(|it| it.message_type));
         let found = Match { node, group: None, peer, message_type };
-        for &index in watching {
-            {
+        for &(index, edge) in watching {
+            let candidate = {
                 let mut state = self.state.borrow_mut();
-                if !state.in_main || state.applying {
+                if state.applying {
                     return;
                 }
-                if !state.rules[index].note_occurrence(occurrence, found, now) {
-                    continue;
-                }
-            }
-            if !self.is_triggered(index, found, now) {
+                let is_listening = state.is_listening(index, edge);
+                is_listening.then(|| state.rules[index].candidate(edge, occurrence, found, now)).flatten()
+            };
+            if !candidate.is_some_and(|candidate| self.is_triggered(index, edge, &candidate, now)) {
                 continue;
             }
             self.state.borrow_mut().is_at_occurrence = true;
             let delay = self.state.borrow().rules[index].rule.delay.nanos();
             if delay > 0 {
-                self.state.borrow_mut().schedule_triggered(now + delay, index, node);
+                self.state.borrow_mut().schedule_triggered(now + delay, index, Matched { node, peer });
             } else {
                 let narrowed = self.state.borrow().rules[index].narrowed_to(occurrence, found);
-                self.fire(index, Point::Occurrence(&narrowed), Some(node));
+                self.fire(index, Point::Occurrence(&narrowed), Some(Matched { node, peer }));
             }
             self.state.borrow_mut().is_at_occurrence = false;
         }
@@ -112,40 +117,41 @@ impl Injector {
 }
 
 impl Rule {
-    /// Returns whether the occurrence is one that the rule waits for, wherever it happens.
-    fn note_occurrence(&mut self, occurrence: Occurrence<'_>, found: Match, now: u64) -> bool {
-        if !self.may_fire() || now < self.armed_from {
-            return false;
-        }
-        let (when, matcher) = (self.rule.when.as_ref().expect("the rule has a trigger").get_ref(), &mut self.matcher);
+    /// Returns the occurrence as a candidate if the trigger waits for its kind, wherever it happens.
+    fn candidate(&mut self, edge: Edge, occurrence: Occurrence<'_>, found: Match, now: u64) -> Option<Candidate> {
+        let (when, matcher) = (self.rule.trigger(edge)?.0, &mut self.matchers[edge as usize]);
         let is_named = |wanted: &Option<String>, name: &str| wanted.as_deref() == Some(name);
-        let is_match = match occurrence {
-            Occurrence::Sent(message) => when.sent.as_ref().is_some_and(|it| matcher.has_message(it, when, message)),
+        let is_awaited = match occurrence {
+            Occurrence::Sent(message) => when.sent.as_ref().is_some_and(|it| matcher.has_message(it, message)),
             Occurrence::Delivered(message) => {
-                when.delivered.as_ref().is_some_and(|it| matcher.has_message(it, when, message))
+                when.delivered.as_ref().is_some_and(|it| matcher.has_message(it, message))
             }
             Occurrence::Reply(kind) => is_named(&when.reply, kind),
-            Occurrence::SyscallEntry(call) => when.syscall_entry.is_some() && matcher.has_call(when, call),
-            Occurrence::SyscallExit(call) => when.syscall_exit.is_some() && matcher.has_call(when, call),
+            Occurrence::SyscallEntry(call) => when.syscall_entry.is_some() && matcher.has_call(call),
+            Occurrence::SyscallExit(call) => when.syscall_exit.is_some() && matcher.has_call(call),
             Occurrence::Function(name) => is_named(&when.function, name),
             Occurrence::FirstCall { prefixes, .. } => {
                 let prefix = when.function.as_deref().and_then(prefix_in);
                 prefix.is_some_and(|prefix| prefixes.iter().any(|selecting| selecting == prefix))
             }
         };
-        if is_match {
+        if !is_awaited {
+            return None;
+        }
+        let wrong_field = if when.fields.is_empty() { None } else { wrong_field_of(occurrence, &when.fields) };
+        if wrong_field.is_none() {
             let (at, matches) = &mut matcher.recent;
             if std::mem::replace(at, now) != now {
                 matches.clear();
             }
             matches.push(found);
         }
-        is_match
+        Some(Candidate { found, wrong_field })
     }
 
     /// The trigger that finds the latest match again, if it is armed at the beginning of this nanosecond.
     fn narrowed_to(&self, occurrence: Occurrence<'_>, found: Match) -> Table {
-        let when = self.when();
+        let when = self.trigger(Edge::When);
         let mut narrowed = Table::try_from(When { nth: None, node: None, peer: None, group: None, ..when.clone() })
             .expect("what was read from TOML can be written as TOML");
         let name = found.message_type.map(MessageType::name);
@@ -165,7 +171,8 @@ impl Rule {
             (Some(name), Some(other)) => other == *name || other.split(SEPARATOR).any(|part| part == &**name),
             (name, _) => name.is_none(),
         };
-        let alike = self.matcher.recent.1.iter().filter(|it| (it.node, it.peer) == (found.node, found.peer));
+        let (_, recent) = &self.matchers[Edge::When as usize].recent;
+        let alike = recent.iter().filter(|it| (it.node, it.peer) == (found.node, found.peer));
         if let nth @ 2.. = alike.filter(|other| has_type(other)).count() {
             narrowed.insert("nth".to_owned(), Value::Integer(nth as i64));
         }
@@ -178,23 +185,36 @@ impl Matcher {
         self.types.keys().copied()
     }
 
-    fn has_message(&mut self, pattern: &MessagePattern, when: &When, message: &SeenMessage<'_>) -> bool {
-        let is_match = match message.message_type {
+    fn has_message(&mut self, pattern: &MessagePattern, message: &SeenMessage<'_>) -> bool {
+        match message.message_type {
             Some(known) => *self.types.entry(known).or_insert_with(|| pattern.matches_type(&known.name())),
             None => pattern.matches_bytes(message.bytes),
-        };
-        let has_field = |(name, wanted): (&String, &Value)| {
-            let data = message.data();
-            let Some(found) = data.as_deref().and_then(|data| first_field(data, name)) else { return false };
-            Value::try_from(found).is_ok_and(|value| same(&value, wanted, matches!(found, Data::Node(_))))
-        };
-        is_match && when.fields.iter().all(has_field)
+        }
     }
 
-    fn has_call(&self, when: &When, call: &SeenCall) -> bool {
-        let has_path = |pattern: &str| call.patterns.iter().any(|matched| matched == pattern);
+    fn has_call(&self, call: &SeenCall) -> bool {
         self.calls.iter().any(|name| name == call.name)
-            && when.fields.get(PATH).and_then(Value::as_str).is_none_or(has_path)
+    }
+}
+
+/// Describes how a message or a system call fails `where`, if it does.
+fn wrong_field_of(occurrence: Occurrence<'_>, wanted: &Table) -> Option<String> {
+    match occurrence {
+        Occurrence::Sent(message) | Occurrence::Delivered(message) => {
+            let data = message.data();
+            wrong_field(wanted, |name| {
+                let found = first_field(data.as_deref()?, name)?;
+                Some((Value::try_from(found).ok()?, matches!(found, Data::Node(_))))
+            })
+        }
+        Occurrence::SyscallEntry(call) | Occurrence::SyscallExit(call) => {
+            let pattern = wanted.get(PATH)?.as_str()?;
+            call.patterns
+                .iter()
+                .all(|matched| matched != pattern)
+                .then(|| format!("its path did not match `{pattern}`"))
+        }
+        Occurrence::Reply(_) | Occurrence::Function(_) | Occurrence::FirstCall { .. } => None,
     }
 }
 

@@ -10,9 +10,11 @@ use seedbed_core::base::message_type::MessageType;
 use seedbed_core::base::seed::{Draw, Key, Purpose, Seed};
 use twox_hash::XxHash3_64;
 
+use super::miss::Miss;
 use super::occurrences::Matcher;
+use super::targets::Involved;
 use crate::scenario::plan::{Action, Every, FOREVER_NS, FaultRule, What};
-use crate::scenario::when::When;
+use crate::scenario::when::{Edge, When};
 use crate::system::obligations::Attempts;
 
 /// The index of each draw of a rule. Targets and nemeses use the slots from `TARGETS` on.
@@ -47,14 +49,15 @@ pub(crate) struct Rule {
     pub name: String,
     pub rule: FaultRule,
     pub key: Key,
-    /// The numbers of matched triggers, of due times, and of pending delayed firings.
-    pub matched: u64,
+    /// The numbers of due times, and of pending delayed firings.
     pub times_due: u64,
     pub scheduled: u64,
     /// The numbers of attempts, of firings, and of resulting faults.
     pub tried: u64,
     pub fired: u64,
     pub injected: u64,
+    /// The number of firings that `until` has ended.
+    pub ended_early: u64,
     /// The number of times that the rule was due while its `while` fault was not active.
     pub outside: u64,
     /// The number of faults without a counted effect, and the explanation.
@@ -68,7 +71,13 @@ pub(crate) struct Rule {
     pub(super) armed_from: u64,
     /// The state of `when`. With `every`, each type of message has its own.
     armings: Map<Option<MessageType>, Arming>,
-    pub(super) matcher: Matcher,
+    /// The state of both triggers, indexed by [`Edge`].
+    pub(super) matchers: [Matcher; 2],
+    pub(super) misses: [Option<Miss>; 2],
+    /// Whether the event of `when` has occurred before the rule could match it.
+    pub(super) has_occurred_in_setup: bool,
+    /// The nodes of the latest firing, to which targets can refer.
+    pub(super) involved: Involved,
 }
 
 impl Rule {
@@ -80,12 +89,12 @@ impl Rule {
                 key: seed.key(Purpose::Nemesis, &name),
                 name,
                 rule: rule.clone(),
-                matched: 0,
                 times_due: 0,
                 scheduled: 0,
                 tried: 0,
                 fired: 0,
                 injected: 0,
+                ended_early: 0,
                 outside: 0,
                 idle: 0,
                 idle_means: "",
@@ -93,7 +102,10 @@ impl Rule {
                 attempts: BTreeMap::new(),
                 armed_from: NEVER,
                 armings: Map::new(),
-                matcher: Matcher::default(),
+                matchers: Default::default(),
+                misses: Default::default(),
+                has_occurred_in_setup: false,
+                involved: Involved { rule: i, matched: None, victims: Vec::new() },
             }
         };
         rules.iter().enumerate().map(one).collect()
@@ -108,9 +120,9 @@ impl Rule {
         }
     }
 
-    /// The `when` of a rule that has one.
-    pub(super) fn when(&self) -> &When {
-        self.rule.when.as_ref().expect("the rule has a trigger").get_ref()
+    /// The `when` or the `until` of a rule that has a trigger there.
+    pub(super) fn trigger(&self, edge: Edge) -> &When {
+        self.rule.trigger(edge).expect("the rule has a trigger").0
     }
 
     /// Whether the fault may happen once more. One that the budget refuses or that matches no node does not count.
@@ -158,21 +170,20 @@ impl Rule {
         self.may_fire() && now >= self.armed_from && now >= self.arming(message_type).from
     }
 
-    /// Counts a match of an armed `when`, and returns whether the rule fires at it.
-    pub(super) fn count_match(&mut self, message_type: Option<MessageType>, now: u64) -> bool {
-        let nth = self.when().nth.unwrap_or(1);
+    /// Counts a match of an armed `when`, and returns its number unless the rule fires at it.
+    pub(super) fn count_match(&mut self, message_type: Option<MessageType>, now: u64) -> Option<u64> {
+        let nth = self.trigger(Edge::When).nth.unwrap_or(1);
         let arming = *self.arming(message_type);
         let (is_due, number) = (arming.matches + 1 >= nth, arming.number + 1);
         let next_from = match self.interval(message_type, number) {
             Some(interval) => Some(now.saturating_add(interval)),
             None => self.rule.after.as_ref().map(|_| NEVER),
         };
-        self.matched += 1;
         *self.arming(message_type) = match next_from.filter(|_| is_due) {
             Some(from) => Arming { from, matches: 0, number },
             None => Arming { matches: arming.matches + 1, ..arming },
         };
-        is_due
+        (!is_due).then_some(arming.matches + 1)
     }
 
     fn arming(&mut self, message_type: Option<MessageType>) -> &mut Arming {
@@ -197,21 +208,17 @@ impl Rule {
         self.rule.lasts.as_ref().map(|lasts| self.span(lasts, slot::LASTS, i))
     }
 
-    /// The action of the i-th occurrence.
-    pub(crate) fn what(&self, i: u64) -> &What {
-        self.alternative(i).1
-    }
-
-    /// The action of the i-th occurrence, with its index among the alternatives.
-    pub(super) fn alternative(&self, i: u64) -> (usize, &What) {
+    /// The action of the i-th occurrence, with its index among the alternatives, unless the rule does nothing.
+    pub(crate) fn alternative(&self, i: u64) -> Option<(usize, &What)> {
         match self.rule.what.get_ref() {
-            Action::Always(what) => (0, what),
+            Action::Nothing => None,
+            Action::Always(what) => Some((0, what)),
             Action::OneOf(choices) => {
                 let total = choices.iter().map(|choice| choice.weight).sum();
                 let mut at = self.key.draw(slot::ACTION, i).below(total);
                 for (index, choice) in choices.iter().enumerate() {
                     if at < choice.weight {
-                        return (index, &choice.what);
+                        return Some((index, &choice.what));
                     }
                     at -= choice.weight;
                 }

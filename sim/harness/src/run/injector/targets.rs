@@ -8,21 +8,46 @@ use seedbed_core::fault::{Fault, MessageFault};
 use seedbed_core::world::{self, World, guarded};
 
 use super::{Injector, id};
-use crate::scenario::target::{Count, Target, Targets};
+use crate::scenario::target::{Count, Party, Target, Targets};
 
 /// A source of draws.
 type Draws<'a> = &'a mut dyn FnMut() -> Draw;
+
+/// Where a trigger has matched.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Matched {
+    pub node: NodeId,
+    /// The other end, if it has matched a message.
+    pub peer: Option<NodeId>,
+}
+
+/// The nodes that have a part in one firing of a rule.
+#[derive(Clone)]
+pub(super) struct Involved {
+    pub rule: usize,
+    pub matched: Option<Matched>,
+    pub victims: Vec<NodeId>,
+}
+
+impl Involved {
+    fn nodes(&self, party: Party) -> Vec<NodeId> {
+        match party {
+            Party::Node => Vec::from_iter(self.matched.map(|it| it.node)),
+            Party::Peer => Vec::from_iter(self.matched.and_then(|it| it.peer)),
+            Party::Victims => self.victims.clone(),
+        }
+    }
+}
 
 impl Injector {
     /// The fault with its nodes, or the reason why it matches no node.
     pub(super) fn resolve_fault(
         &self,
         fault: Fault<Targets>,
-        index: usize,
         i: u64,
-        about: Option<NodeId>,
+        about: &Involved,
     ) -> Result<Fault<Vec<NodeId>>, String> {
-        let mut draw = self.state.borrow().rules[index].target_draws(i);
+        let mut draw = self.state.borrow().rules[about.rule].target_draws(i);
         let mut taken: Vec<NodeId> = Vec::new();
         let partition = matches!(fault, Fault::Partition { .. });
         let ring = matches!(fault, Fault::Ring(_));
@@ -68,7 +93,7 @@ impl Injector {
         &self,
         targets: &Targets,
         taken: &[NodeId],
-        about: Option<NodeId>,
+        about: &Involved,
         draw: Draws<'_>,
     ) -> Vec<NodeId> {
         let mut found: Vec<NodeId> = Vec::new();
@@ -82,12 +107,18 @@ impl Injector {
         found
     }
 
-    fn resolve_one(&self, target: &Target, taken: &[NodeId], about: Option<NodeId>, draw: Draws<'_>) -> Vec<NodeId> {
+    fn resolve_one(&self, target: &Target, taken: &[NodeId], about: &Involved, draw: Draws<'_>) -> Vec<NodeId> {
         let every = || (0..self.roster.nodes.len()).map(id);
         match target {
             Target::All => every().collect(),
             Target::Rest => every().filter(|id| !taken.contains(id)).collect(),
-            Target::This => about.into_iter().collect(),
+            Target::This => about.nodes(Party::Node),
+            Target::Reference(party, name) => {
+                let state = self.state.borrow();
+                // A rule that names itself means the firing in question, which need not be its latest.
+                let other = state.rule_named(name).filter(|rule| *rule != about.rule);
+                other.map_or(about, |rule| &state.rules[rule].involved).nodes(*party)
+            }
             Target::Name(name) => self.named(name),
             Target::Group(of) => {
                 let members = self.resolve_one(of, taken, about, draw);

@@ -9,11 +9,16 @@ use seedbed_core::base::seed::Draw;
 use seedbed_core::base::{GroupId, NodeId, glob_matches};
 use seedbed_core::observation::event::AnyEvent;
 use seedbed_core::world;
+use toml::{Table, Value};
 
 use super::Injector;
+use super::agenda::State;
 use super::fire::Point;
+use super::miss::Condition;
+use super::targets::{Involved, Matched};
 use crate::scenario::Targets;
 use crate::scenario::plan::Exact;
+use crate::scenario::when::{Edge, When};
 
 /// Where something has happened that a trigger waits for.
 #[derive(Clone, Copy)]
@@ -26,33 +31,39 @@ pub(super) struct Match {
     pub message_type: Option<MessageType>,
 }
 
+/// Something that a trigger waits for, before its other keys have narrowed it.
+pub(super) struct Candidate {
+    pub found: Match,
+    /// How it fails `where`, if it does.
+    pub wrong_field: Option<String>,
+}
+
 impl Injector {
     /// Subscribes the triggers, and the exact faults that fire inside a poll.
     pub(super) fn listen(self: &Rc<Self>) {
         let mut state = self.state.borrow_mut();
-        let mut ops: Vec<(usize, String)> = Vec::new();
-        for (index, rule) in state.rules.iter().enumerate() {
-            let Some(when) = &rule.rule.when else { continue };
-            if let Some(name) = &when.get_ref().event {
+        let mut ops: Vec<(usize, Edge, String)> = Vec::new();
+        for (index, rule) in state.rules.iter_mut().enumerate() {
+            for (edge, when, _) in rule.rule.triggers() {
+                ops.extend(when.op.clone().map(|op| (index, edge, op)));
+                let Some(name) = &when.event else { continue };
                 let (injector, kind) = (Rc::downgrade(self), EVENTS.iter().find(|kind| kind.name == name.as_str()));
                 let listener = Rc::new(move |moment: &Moment, event: &dyn AnyEvent| {
                     if let Some(injector) = injector.upgrade() {
-                        injector.matched(index, moment, Some((kind, event)));
+                        injector.observed(index, edge, moment, Some((kind, event)));
                     }
                     Ok(())
                 });
                 world::subscribe_by_name(name, "scenario", Scope::System, listener);
+                rule.has_occurred_in_setup |= edge == Edge::When && has_occurred(name);
             }
-            ops.extend(when.get_ref().op.clone().map(|op| (index, op)));
         }
         if !ops.is_empty() {
             let injector = Rc::downgrade(self);
             let listener = Rc::new(move |moment: &Moment, kind: &'static str| {
                 let Some(injector) = injector.upgrade() else { return };
-                for (index, op) in &ops {
-                    if op == kind {
-                        injector.matched(*index, moment, None);
-                    }
+                for (index, edge, _) in ops.iter().filter(|(.., op)| op == kind) {
+                    injector.observed(*index, *edge, moment, None);
                 }
             });
             world::with(|world| Rc::make_mut(&mut world.listeners.ops).push(listener));
@@ -74,26 +85,21 @@ impl Injector {
         }
     }
 
-    /// Handles an event or an operation that may trigger a rule.
-    fn matched(&self, index: usize, moment: &Moment, event: Option<(Option<&EventKind>, &dyn AnyEvent)>) {
-        {
+    /// Handles an event or an operation that a trigger waits for.
+    fn observed(&self, index: usize, edge: Edge, moment: &Moment, event: Option<(Option<&EventKind>, &dyn AnyEvent)>) {
+        let wrong_field = {
             let state = self.state.borrow();
-            let rule = &state.rules[index];
-            if !state.in_main || !rule.may_fire() {
+            if !state.is_listening(index, edge) {
                 return;
             }
-            let wanted = &rule.when().fields;
-            if let Some((kind, event)) = event.filter(|_| !wanted.is_empty()) {
+            let wanted = &state.rules[index].trigger(edge).fields;
+            event.filter(|_| !wanted.is_empty()).and_then(|(kind, event)| {
                 let fields = event.fields();
-                let is_node = |name: &String| kind.is_some_and(|kind| kind.has_node(name));
-                let has_field = |(name, wanted)| fields.get(name).is_some_and(|it| same(it, wanted, is_node(name)));
-                if !wanted.iter().all(has_field) {
-                    return;
-                }
-            }
-        }
+                wrong_field(wanted, |name| Some((fields.get(name)?.clone(), kind.is_some_and(|it| it.has_node(name)))))
+            })
+        };
         let found = Match { node: moment.node, group: Some(moment.group), peer: None, message_type: None };
-        if !self.is_triggered(index, found, moment.at_ns) {
+        if !self.is_triggered(index, edge, &Candidate { found, wrong_field }, moment.at_ns) {
             return;
         }
         {
@@ -102,7 +108,11 @@ impl Injector {
             // Outside of a poll the fault goes through the agenda, which gives all faults of this nanosecond the same
             // order as in a frozen run. The crash that a fault at an occurrence causes has no place in its poll either.
             if delay > 0 || moment.observation == 0 || state.is_at_occurrence {
-                return state.schedule_triggered(moment.at_ns + delay, index, moment.node);
+                return state.schedule_triggered(
+                    moment.at_ns + delay,
+                    index,
+                    Matched { node: moment.node, peer: None },
+                );
             }
             state.waiting.push((index, *moment));
             if state.applying {
@@ -112,36 +122,56 @@ impl Injector {
         self.fire_waiting();
     }
 
-    /// Narrows a match by the other keys of the rule, counts it, and returns whether the rule fires at it.
-    pub(super) fn is_triggered(&self, index: usize, found: Match, now: u64) -> bool {
-        if !self.state.borrow_mut().rules[index].is_armed(found.message_type, now) {
+    /// Narrows a candidate by the other keys of the rule, counts it, and returns whether the rule fires at it. A match
+    /// of `until` ends faults instead.
+    pub(super) fn is_triggered(&self, index: usize, edge: Edge, candidate: &Candidate, now: u64) -> bool {
+        if edge == Edge::Until {
+            self.match_until(index, candidate);
             return false;
         }
-        let is_wanted = {
+        let message_type = candidate.found.message_type;
+        let is_armed = self.state.borrow_mut().rules[index].is_armed(message_type, now);
+        let unmet = {
             let state = self.state.borrow();
-            let when = state.rules[index].when();
-            let is_among = |nodes: &Option<Targets>, node: Option<NodeId>| match (nodes, node) {
-                (Some(nodes), Some(node)) => self.resolve(nodes, &[], None, &mut || Draw(0)).contains(&node),
-                _ => true,
-            };
-            let group =
-                || found.group.map_or_else(|| self.roster.nodes[found.node.index()].group.clone(), GroupId::name);
-            is_among(&when.node, Some(found.node))
-                && is_among(&when.peer, found.peer)
-                && when.group.as_ref().is_none_or(|wanted| glob_matches(wanted, &group()))
+            let rule = &state.rules[index];
+            // Resolving targets is expensive, and most triggers of a swarm are unarmed most of the time.
+            if !is_armed && !rule.is_nearest_miss(edge, Condition::Armed) {
+                return false;
+            }
+            self.unmet_filter(rule.trigger(edge), &rule.involved, candidate)
         };
         // `nth` counts only matches while the other fault is active.
-        is_wanted
-            && self.is_while_active(index)
-            && self.state.borrow_mut().rules[index].count_match(found.message_type, now)
+        let unmet = unmet
+            .or((!is_armed).then_some(Condition::Armed))
+            .or_else(|| (!self.is_while_active(index)).then_some(Condition::While))
+            .or_else(|| self.state.borrow_mut().rules[index].count_match(message_type, now).map(Condition::Nth));
+        unmet.inspect(|unmet| self.state.borrow_mut().rules[index].note_miss(edge, *unmet, candidate)).is_none()
+    }
+
+    /// The first key of the trigger itself that a candidate fails.
+    pub(super) fn unmet_filter(&self, when: &When, about: &Involved, candidate: &Candidate) -> Option<Condition> {
+        let Match { node, group, peer, .. } = candidate.found;
+        let is_among = |nodes: &Option<Targets>, node: Option<NodeId>| match (nodes, node) {
+            (Some(nodes), Some(node)) => self.resolve(nodes, &[], about, &mut || Draw(0)).contains(&node),
+            _ => true,
+        };
+        let group = || group.map_or_else(|| self.roster.nodes[node.index()].group.clone(), GroupId::name);
+        if candidate.wrong_field.is_some() {
+            Some(Condition::Where)
+        } else if !is_among(&when.node, Some(node)) {
+            Some(Condition::Node)
+        } else if !is_among(&when.peer, peer) {
+            Some(Condition::Peer)
+        } else {
+            when.group.as_ref().filter(|wanted| !glob_matches(wanted, &group())).map(|_| Condition::Group)
+        }
     }
 
     /// Whether the rule's `while` fault is active.
     pub(super) fn is_while_active(&self, index: usize) -> bool {
         let mut state = self.state.borrow_mut();
         let Some(during) = &state.rules[index].rule.during else { return true };
-        let other = state.rules.iter().position(|rule| rule.name == *during.get_ref());
-        let is_time = other.is_some_and(|other| state.is_active(other));
+        let is_time = state.rule_named(during.get_ref()).is_some_and(|other| state.is_active(other));
         if !is_time {
             state.rules[index].outside += 1;
         }
@@ -183,35 +213,61 @@ impl Injector {
                 if state.applying || state.waiting.is_empty() { None } else { Some(state.waiting.remove(0)) }
             };
             let Some((rule, moment)) = next else { return };
-            self.fire(rule, Point::Observation(&moment), Some(moment.node));
-        }
-    }
-
-    /// Schedules or arms the rules that wait for the end of this one, with `after`.
-    pub(super) fn over(&self, index: usize) {
-        let now = world::now();
-        let mut state = self.state.borrow_mut();
-        if !state.in_main {
-            return;
-        }
-        let name = state.rules[index].name.clone();
-        for i in 0..state.rules.len() {
-            let rule = &mut state.rules[i];
-            if rule.rule.after.as_ref().is_none_or(|after| *after.get_ref() != name) {
-                continue;
-            }
-            let at = now + rule.rule.delay.nanos();
-            if rule.rule.when.is_some() { rule.arm(now) } else { state.schedule(at, i, None) }
+            self.fire(rule, Point::Observation(&moment), Some(Matched { node: moment.node, peer: None }));
         }
     }
 }
 
-/// A field's value and the wanted one; a node may be wanted by name.
-pub(super) fn same(found: &toml::Value, wanted: &toml::Value, is_node: bool) -> bool {
-    match (found, wanted) {
-        (toml::Value::Integer(index), toml::Value::String(name)) if is_node => {
-            u16::try_from(*index).is_ok_and(|index| NodeId::new(index).name() == *name)
+impl State {
+    /// Whether a match of the trigger could have an effect now.
+    pub(super) fn is_listening(&self, index: usize, edge: Edge) -> bool {
+        match edge {
+            Edge::When => self.in_main && self.rules[index].may_fire(),
+            Edge::Until => self.in_main && self.endings.iter().any(|ending| ending.involved.rule == index),
         }
-        _ => found == wanted,
     }
+
+    /// Notes the end of a rule's firing, for the rules that name it in `after` or `until`.
+    pub(super) fn over(&mut self, index: usize) {
+        if !self.in_main {
+            return;
+        }
+        let (now, name) = (world::now(), self.rules[index].name.clone());
+        self.end_with(&name);
+        for i in 0..self.rules.len() {
+            let rule = &mut self.rules[i];
+            if rule.rule.after.as_ref().is_none_or(|after| *after.get_ref() != name) {
+                continue;
+            }
+            let at = now + rule.rule.delay.nanos();
+            if rule.rule.when.is_some() {
+                rule.arm(now);
+            } else {
+                rule.scheduled += 1;
+                self.schedule(at, i, None);
+            }
+        }
+    }
+}
+
+/// Whether the event with this name has occurred in the run so far.
+fn has_occurred(event: &str) -> bool {
+    world::with(|world| {
+        world.probes.named_events.contains_key(event) || world.probes.event_counts().any(|(name, _)| name == event)
+    })
+}
+
+/// Describes the first field that lacks its `wanted` value. `find` returns a field, and whether it holds a node, which
+/// may be wanted by name.
+pub(super) fn wrong_field(wanted: &Table, find: impl Fn(&str) -> Option<(Value, bool)>) -> Option<String> {
+    wanted.iter().find_map(|(name, wanted)| {
+        let found = match find(name) {
+            None => return Some(format!("it had no field `{name}`")),
+            Some((Value::Integer(index), true)) if wanted.is_str() => {
+                u16::try_from(index).map_or(index.into(), |index| NodeId::new(index).name().into())
+            }
+            Some((found, _)) => found,
+        };
+        (found != *wanted).then(|| format!("`{name}` was {found}"))
+    })
 }

@@ -2,21 +2,21 @@
 //! can fire.
 
 mod actions;
+mod references;
 mod triggers;
 
 use std::ops::Range;
 
 use seedbed_core::api::fs::DiskConfig;
 use seedbed_core::api::net::LinkConfig;
-use seedbed_core::base::collections::{Map, Set};
 use seedbed_core::base::{Problem, Time};
 use toml::Spanned;
 
 use super::bounds::Unit;
 use super::counters::UNAVAILABLE;
-use super::error::{Diagnostic, suggest};
+use super::error::Diagnostic;
 use super::locate::{Places, key_at, value_at};
-use super::plan::{CrashStatesTable, Every, FaultRule, Plan};
+use super::plan::{Action, CrashStatesTable, Every, FaultRule, Plan};
 use super::recovery::Suppressed;
 use super::swarm;
 use super::target::{Target, Targets};
@@ -35,11 +35,12 @@ fn apply(mut rules: Rules<'_>) -> Vec<Diagnostic> {
     rules.properties();
     rules.crash_states();
     rules.workloads();
-    rules.names();
+    rules.references();
     rules.expectations();
     for (index, rule) in rules.plan.faults.iter().enumerate() {
         rules.trigger(index, rule);
         rules.times(index, rule);
+        rules.ending(index, rule);
         rules.action(rule);
     }
     rules.problems
@@ -221,18 +222,18 @@ impl Rules<'_> {
     fn workloads(&mut self) {
         for workload in &self.plan.workloads {
             if let Some(on) = &workload.on {
-                self.fixed(on.get_ref(), on.span());
+                let is_fixed =
+                    |part: &Target| matches!(part, Target::All | Target::Name(_) | Target::Not(_) | Target::And(_));
+                self.restricted(on.get_ref(), on.span(), is_fixed);
                 self.not_empty(on.get_ref(), on.span());
             }
         }
     }
 
-    /// Checks targets that must not be drawn: the clients of a workload, and the nodes of a trigger.
-    fn fixed(&mut self, targets: &Targets, within: Range<usize>) {
+    /// Checks targets that cannot have every form: the clients of a workload, and the nodes of a trigger.
+    fn restricted(&mut self, targets: &Targets, within: Range<usize>, is_allowed: impl Fn(&Target) -> bool) {
         for target in &targets.0 {
-            let moves =
-                |part: &&Target| matches!(part, Target::Rest | Target::This | Target::Group(_) | Target::Random { .. });
-            if target.parts().iter().any(moves) {
+            if !target.parts().into_iter().all(&is_allowed) {
                 let span = self.span_of(target, &within);
                 self.report(format!("`{target}` is not allowed here"), span, "expected nodes or roles", "");
             }
@@ -247,69 +248,6 @@ impl Rules<'_> {
 
     fn span_of(&self, target: &Target, within: &Range<usize>) -> Range<usize> {
         self.places.of_target(target, within)
-    }
-
-    /// Checks that names are unique, and that `after` and `while` refer to other faults.
-    fn names(&mut self) {
-        let mut rules: Map<&str, &FaultRule> = Map::new();
-        for rule in &self.plan.faults {
-            let Some(name) = &rule.name else { continue };
-            if rules.insert(name.get_ref(), rule).is_some() {
-                let help =
-                    "give each fault a unique name; an unnamed fault is named after its position, such as `fault-1`";
-                self.report(format!("a second fault named `{name}`"), name.span(), "this name is taken", help);
-            }
-        }
-        for rule in &self.plan.faults {
-            if let (Some(name), Some(after)) = (&rule.name, &rule.after) {
-                self.after(name, after, &rules);
-            }
-        }
-        for rule in &self.plan.faults {
-            if let (Some(name), Some(during)) = (&rule.name, &rule.during) {
-                self.during(name, during, &rules);
-            }
-        }
-    }
-
-    /// Checks the `after` of the fault `name`.
-    fn after(&mut self, name: &Spanned<String>, after: &Spanned<String>, rules: &Map<&str, &FaultRule>) {
-        if self.referred_rule(name, after, rules).is_some() && in_cycle(name.get_ref(), after.get_ref(), rules) {
-            let help = "trigger one of them with `at`, `every` or `when`";
-            self.report("faults wait for each other", after.span(), "this forms a cycle", help);
-        }
-    }
-
-    /// Checks the `while` of the fault `name`.
-    fn during(&mut self, name: &Spanned<String>, during: &Spanned<String>, rules: &Map<&str, &FaultRule>) {
-        let Some(other) = self.referred_rule(name, during, rules) else { return };
-        if other.what.get_ref().all().iter().all(|what| what.is_momentary()) {
-            let title = format!("`{during}` is never active: it has no duration");
-            self.report(title, during.span(), "expected a fault that lasts", "use `after` to follow it");
-        } else if in_cycle(name.get_ref(), during.get_ref(), rules) {
-            let help = "make one of them independent of the others";
-            self.report("faults wait for each other", during.span(), "this forms a cycle", help);
-        }
-    }
-
-    /// The fault that the fault `name` refers to. A reference to itself or to no fault is reported.
-    fn referred_rule<'r>(
-        &mut self,
-        name: &Spanned<String>,
-        other: &Spanned<String>,
-        rules: &Map<&str, &'r FaultRule>,
-    ) -> Option<&'r FaultRule> {
-        if other == name {
-            self.report("a fault waits for itself", other.span(), "expected the name of another fault", "");
-            return None;
-        }
-        let rule = rules.get(other.get_ref().as_str()).copied();
-        if rule.is_none() && !self.suppressed.names {
-            let help =
-                suggest(other.get_ref(), "other faults", rules.keys().copied().filter(|known| known != name.get_ref()));
-            self.report(format!("no fault is named `{other}`"), other.span(), "not a fault in this file", &help);
-        }
-        rule
     }
 
     fn times(&mut self, index: usize, rule: &FaultRule) {
@@ -350,6 +288,22 @@ impl Rules<'_> {
                 self.report("`times` with a fault that happens once", span, "not allowed with `at`", help);
             }
             _ => {}
+        }
+    }
+
+    /// Checks that `for` and `until` have something to end.
+    fn ending(&mut self, index: usize, rule: &FaultRule) {
+        if rule.lasts.is_some() && *rule.what.get_ref() == Action::Nothing {
+            let help = "remove it; to follow the rule after some time, give the next one a `delay`";
+            self.report("`for` without a fault", self.span_in_fault(index, "for"), "nothing can be undone", help);
+        }
+        let Some(until) = &rule.until else { return };
+        if rule.what.get_ref().all().iter().all(|what| what.is_momentary()) {
+            let help = "remove it, or use a fault that lasts, such as `crash`";
+            self.report("`until` with a fault that has no duration", until.span(), "nothing can be undone", help);
+        } else if rule.lasts == Some(Every::Forever) {
+            let help = "remove `for`, or set it to the longest time that the fault may last";
+            self.report("`until` with a fault that lasts forever", until.span(), "such a fault never ends", help);
         }
     }
 
@@ -395,20 +349,4 @@ fn large_integers(value: &Spanned<Value>, found: &mut Vec<Range<usize>>) {
         Value::Table(table) => table.values().for_each(|value| large_integers(value, found)),
         _ => {}
     }
-}
-
-/// Whether the chain of `after` and `while` from `first` leads back to the fault `name`.
-fn in_cycle(name: &str, first: &str, rules: &Map<&str, &FaultRule>) -> bool {
-    let (mut seen, mut ahead) = (Set::new(), vec![first]);
-    while let Some(at) = ahead.pop() {
-        if at == name {
-            return true;
-        }
-        if seen.insert(at)
-            && let Some(rule) = rules.get(at)
-        {
-            ahead.extend([&rule.after, &rule.during].into_iter().flatten().map(|other| other.get_ref().as_str()));
-        }
-    }
-    false
 }

@@ -1,11 +1,12 @@
-//! Validation of a rule's trigger: the keys that can be combined, and the keys of `when`.
+//! Validation of a rule's trigger: the keys that can be combined, and the keys of `when` and `until`.
 
-use toml::Spanned;
+use std::ops::Range;
 
 use super::Rules;
 use crate::scenario::locate::{Item, key_at};
 use crate::scenario::plan::FaultRule;
-use crate::scenario::when::{Awaited, PATH, When};
+use crate::scenario::target::Target;
+use crate::scenario::when::{Awaited, Edge, PATH, When};
 
 impl Rules<'_> {
     pub(super) fn trigger(&mut self, index: usize, rule: &FaultRule) {
@@ -40,24 +41,25 @@ impl Rules<'_> {
             let help = "use `at` instead; `exact` needs the [frozen] table that `dst replay --freeze` writes";
             self.report("`exact` outside of a frozen file", self.span_in_fault(index, "exact"), "not a trigger", help);
         }
-        if let Some(when) = &rule.when {
-            self.when(when);
+        for (edge, when, span) in rule.triggers() {
+            self.when(rule, edge, when, span);
         }
     }
 
-    fn when(&mut self, spanned: &Spanned<When>) {
-        let (when, span) = (spanned.get_ref(), spanned.span());
+    fn when(&mut self, rule: &FaultRule, edge: Edge, when: &When, span: Range<usize>) {
+        let name = edge.key();
         let key = |name| self.places.of_item(Item::Key(name), &span);
         let expected = || format!("expected one of `{}`", Awaited::KEYS.join("`, `"));
         let mut awaited = when.awaited();
         match (awaited.next(), awaited.next()) {
             (None, _) => {
-                let help = "name what it waits for, for example: when = { event = \"pb.became_primary\" }";
-                self.report("`when` waits for nothing", span.clone(), expected(), help);
+                let help = format!("name what it waits for, for example: {name} = {{ event = \"pb.became_primary\" }}");
+                self.report(format!("`{name}` waits for nothing"), span.clone(), expected(), &help);
             }
             (Some(first), Some(second)) => {
                 let label = format!("expected `{}` or `{}`, not both", first.key(), second.key());
-                self.report("`when` waits for two things", key(second.key()), label, "write a [[fault]] for each");
+                let title = format!("`{name}` waits for two things");
+                self.report(title, key(second.key()), label, "write a [[fault]] for each");
             }
             (Some(Awaited::SyscallEntry(_) | Awaited::SyscallExit(_)), None) => {
                 for (field, _) in when.fields.iter().filter(|(field, value)| *field != PATH || !value.is_str()) {
@@ -80,9 +82,14 @@ impl Rules<'_> {
         if when.nth == Some(0) {
             self.report("`nth` counts from one", key("nth"), "expected at least 1", "");
         }
+        let is_allowed = |part: &Target| match part {
+            Target::Rest | Target::Random { .. } => false,
+            Target::This => edge == Edge::Until && rule.when.is_some(),
+            _ => true,
+        };
         for (name, nodes) in [("node", &when.node), ("peer", &when.peer)] {
             if let Some(nodes) = nodes {
-                self.fixed(nodes, span.clone());
+                self.restricted(nodes, span.clone(), is_allowed);
                 self.not_empty(nodes, key(name));
             }
         }

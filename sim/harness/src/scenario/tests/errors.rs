@@ -129,6 +129,29 @@ fn faults(errors: &[(&str, &str)]) -> String {
     with_header(&whole.iter().map(|(what, text)| (*what, text.as_str())).collect::<Vec<_>>())
 }
 
+#[test]
+fn endings_and_references() {
+    let timed = |keys: &str| format!("name = \"cut\"\nat = \"1s\"\n{keys}");
+    let said = faults(&[
+        ("an end that waits for nothing", &timed("until = { nth = 2 }\ndo.crash = \"primary\"")),
+        ("an end that is a number", &timed("until = 3\ndo.crash = \"primary\"")),
+        ("an unknown event as the end", &timed("until.event = \"pb.became_primry\"\ndo.crash = \"primary\"")),
+        ("an unknown fault as the end", &timed("until = \"other\"\ndo.crash = \"primary\"")),
+        ("an end of what has no duration", &timed("until.op = \"get\"\ndo.crash_restart = \"primary\"")),
+        ("an end of what lasts forever", &timed("until.op = \"get\"\nfor = \"forever\"\ndo.crash = \"primary\"")),
+        (
+            "`self` at the end of a timed fault",
+            &timed("until = { op = \"get\", node = \"self\" }\ndo.crash = \"primary\""),
+        ),
+        ("a duration of nothing", &timed("for = \"1s\"\ndo = \"nothing\"")),
+        ("the victims of an unknown fault", &timed("do.crash = \"victims(cutt)\"")),
+        ("the node of a timed fault", &timed("do.crash = \"node(cut)\"")),
+        ("the peer of an event", "name = \"a\"\nwhen.op = \"get\"\ndo.crash = \"peer(a)\""),
+        ("the victims of nothing", "name = \"a\"\nwhen = { op = \"get\", node = \"victims(a)\" }\ndo = \"nothing\""),
+    ]);
+    insta::assert_snapshot!(said);
+}
+
 /// Triggers and times.
 #[test]
 fn triggers() {
