@@ -29,6 +29,7 @@ struct Params {
     is_mirrored: bool,
     /// Whether `cache-0` has the only copy of something in memory.
     is_protected: bool,
+    lease: Time,
     log: Log,
 }
 
@@ -43,7 +44,14 @@ struct Log {
 
 impl Default for Params {
     fn default() -> Params {
-        Params { servers: 3, quorum: 1, is_mirrored: false, is_protected: false, log: Log::default() }
+        Params {
+            servers: 3,
+            quorum: 1,
+            is_mirrored: false,
+            is_protected: false,
+            lease: Time::ZERO,
+            log: Log::default(),
+        }
     }
 }
 
@@ -106,8 +114,8 @@ impl System for Idle {
             true => Err(Diagnostic::error("one server has at most ten keys")),
             false => Ok(()),
         });
-        m.action("grow", async |_: Client<Params>, _: NoArgs| {})
-            .action("shrink", async |_: Client<Params>, _: NoArgs| {});
+        m.action("grow", async |_: Client<Params>, _: NoArgs| true)
+            .action("shrink", async |_: Client<Params>, _: NoArgs| true);
         m.precondition("shrink", |cx, _: NoArgs| match cx.params.servers {
             1 => Err(Diagnostic::error("the last server must stay")),
             _ => Ok(()),
@@ -211,6 +219,30 @@ fn the_load_runs_only_while_a_server_lags_and_mostly_without_other_faults() {
     for (system, swarm) in [("servers = 3", ""), ("servers = 3", "load = 'grow'\npartitions = false")] {
         assert!(all(system, swarm).iter().all(|names| !has(names, "swarm-load")));
     }
+}
+
+#[test]
+fn stories_are_timed_by_the_durations_among_the_parameters() {
+    let durations = |system: &str, name: &str| -> BTreeSet<String> {
+        let rules = plans(system, "").into_iter().flat_map(|plan| plan.faults);
+        let named = rules.filter(|rule| rule.name.as_ref().unwrap().get_ref() == name);
+        named.map(|rule| rule.lasts.unwrap().to_string()).collect()
+    };
+    for name in ["swarm-hold", "swarm-new-epoch"] {
+        assert_eq!(durations("", name), ["400ms to 1s", "800ms to 2s"].map(String::from).into());
+        assert!(durations("lease = '300ms'", name).contains("240ms to 600ms"));
+    }
+}
+
+#[test]
+fn a_held_node_is_followed_by_faults_that_refer_to_it() {
+    let scenario = Scenario::parse("idle.toml", &text("servers = 5", "")).unwrap();
+    let has_story = |seed| {
+        let faults = seedbed::run(&Idle, &scenario, seed, RunOptions::default()).unwrap().faults;
+        let position = |rule: &str| faults.iter().position(|line| line.contains(rule));
+        position("swarm-return:").is_some_and(|returned| position("swarm-hold:").unwrap() < returned)
+    };
+    assert!((0..200).any(has_story));
 }
 
 #[test]

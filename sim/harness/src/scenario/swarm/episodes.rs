@@ -49,6 +49,9 @@ impl Generator<'_> {
     pub(super) fn add_episode(&mut self, subject: &Subject<'_>, episode: &Episode) {
         for rule in &episode.faults {
             let name = format!("{PREFIX}{}", rule.name);
+            if rule.chance.is_some() && !self.is_enabled(&name, rule.chance) {
+                continue;
+            }
             // The faults of an episode depend on each other's times.
             let rule = Rule { is_paced: false, ..rule.clone() };
             let Some(steps) = rule.steps else {

@@ -1,7 +1,7 @@
 //! Chooses the faults and the actions of a swarm. `template.toml` has the rules, and explains their placeholders.
 
-use seedbed_core::base::Offset;
 use seedbed_core::base::collections::{Map, Set};
+use seedbed_core::base::{Offset, Time};
 use toml::{Table, Value};
 
 use super::template::Rule;
@@ -80,7 +80,7 @@ impl Generator<'_> {
 
     /// Appends rules for a subset of the actions that are possible with these parameters.
     pub(super) fn add_actions(&mut self, subject: &Subject<'_>) {
-        let Subject { description, instance, nodes, swarm } = subject;
+        let Subject { description, instance, nodes, swarm, .. } = subject;
         let actions = swarm.actions.as_ref().unwrap_or(&description.actions);
         for action in actions.iter().filter(|action| swarm.load.as_ref() != Some(action)) {
             let has_group = |roles: &Vec<String>| nodes.iter().any(|node| roles.contains(&node.role));
@@ -145,6 +145,9 @@ impl Generator<'_> {
                 *alternatives = vec![one];
             }
         }
+        if let Some(Value::Array(triggers)) = keys.get_mut("when").and_then(|when| when.get_mut("one_of")) {
+            triggers.retain_mut(|trigger| substitute(trigger, &placeholders));
+        }
         let mut rule = Value::Table(keys);
         if !substitute(&mut needs, &placeholders) || !substitute(&mut rule, &placeholders) {
             return false;
@@ -170,8 +173,10 @@ impl Generator<'_> {
         let roles: Vec<&str> = servers.iter().copied().chain(client.as_deref()).collect();
         let events = description.events.iter().map(|event| event.name.as_str());
         // A crashed node is beyond further faults, and most programs have no assertions.
-        let events: Vec<&str> =
+        let mut events: Vec<&str> =
             events.filter(|name| *name != "sim.crashed" && !name.starts_with("antithesis.")).collect();
+        // A native system's own events tell more about an action than its end on the operator.
+        events.retain(|name| subject.runs_programs() || !name.starts_with("action."));
         fn names(all: &[String]) -> Vec<&str> {
             all.iter().map(String::as_str).collect()
         }
@@ -185,11 +190,16 @@ impl Generator<'_> {
             ("selector", names(&description.selectors)),
             ("event", events),
             ("op", names(&description.ops)),
+            ("message", description.messages.iter().copied().collect()),
         ] {
             all.extend(self.choose(&format!("{path}#{name}"), &candidates).map(|&chosen| (name, chosen.into())));
         }
         for (name, affected, with_clients) in kinds(swarm) {
             all.extend(subject.nodes_of(affected, with_clients).map(|target| (name, target.into())));
+        }
+        if let Some(timer) = self.choose(&format!("{path}#timer"), &subject.timers) {
+            let percent = |percent| Value::from(Time::from_nanos(timer.nanos() / 100 * percent).to_string());
+            all.extend([("before_expiry", percent(80)), ("after_expiry", percent(200))]);
         }
         all.extend(swarm.load.as_deref().map(|action| ("load", action.into())));
         let server_count = subject.nodes.iter().filter(|node| subject.server_roles().contains(&&*node.role)).count();

@@ -10,6 +10,7 @@
 //! | `workloads` | chooses the workloads and their arguments |
 //! | `faults` | chooses the faults and the actions, from the rules in `template.toml` |
 //! | `episodes` | lets some runs have one long sequence of faults |
+//! | `timers` | finds the leases and timeouts among the parameters |
 //! | `template` | reads the template |
 //! | `images` | lets some runs enumerate crash states |
 
@@ -18,6 +19,7 @@ mod faults;
 mod images;
 mod settings;
 mod template;
+mod timers;
 mod workloads;
 
 use std::ops::Range;
@@ -59,6 +61,8 @@ struct Subject<'a> {
     nodes: Vec<NodeSpec>,
     /// The system's declaration, with the keys of `[swarm]`.
     swarm: Swarm,
+    /// The durations after which something in the system may expire.
+    timers: Vec<Time>,
 }
 
 impl<'a> Generator<'a> {
@@ -87,14 +91,17 @@ impl<'a> Generator<'a> {
         let instance = system.instantiate(params).ok()?;
         let mut declared = toml::Table::try_from(instance.swarm()).expect("a declaration can be written as TOML");
         declared.extend(self.read::<toml::Table>("swarm")?);
-        let swarm = declared.try_into().ok()?;
-        let mut subject = Subject { description, instance: instance.as_ref(), nodes: instance.nodes(), swarm };
+        let swarm: Swarm = declared.try_into().ok()?;
+        let timers = timers::of(swarm.timeout, &instance.params());
+        let mut subject = Subject { description, instance: instance.as_ref(), nodes: instance.nodes(), swarm, timers };
         self.validate(&subject)?;
 
         let episode = self.choose_episode(&subject);
         let mut args = subject.template().args.clone();
         if let Some(episode) = episode {
-            args.extend(episode.args.iter().map(|(name, value)| (name.clone(), subject.scaled(value.clone()))));
+            for (name, value) in &episode.args {
+                args.insert(name.clone(), self.resolve(&format!("swarm.args.{name}"), subject.scaled(value.clone())));
+            }
             if let Some(workload) = &episode.workload {
                 self.replace_main_workloads(workload);
                 phases.insert(Phase::Main);
