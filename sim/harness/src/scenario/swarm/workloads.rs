@@ -111,6 +111,11 @@ fn args_with(subject: &Subject<'_>, workload: &WorkloadTable, schema: &Schema, o
     for (key, value) in offered.iter().filter(|(key, _)| schema.as_value()["properties"].get(key).is_some()) {
         let mut changed = args.clone();
         changed.entry(key).or_insert_with(|| value.clone());
+        // The workload may mean something of another type by that name.
+        let read = subject.instance.workload_args(workload.name.get_ref(), changed.clone());
+        if read.is_err_and(|error| error.missing_key().is_none()) {
+            continue;
+        }
         if subject.admits(workload, &changed) {
             args = changed;
         }
