@@ -97,10 +97,10 @@ for = "30ms"
 [[fault]]
 name = "waiting"
 every = { draw = ["200ms", "600ms"] }
-when = { delivered = "Put" }
+when = { event = "toy.handled" }
 until.one_of = [{ event = "toy.beat", nth = 2 }, { sent = "Gossip", peer = "self" }, { event = "sim.booted" }, "often"]
 for = "400ms"
-do = { one_of = [{ crash = "self" }, { isolate = "peer(waiting)" }, { message = "delay" }, { swizzle = "server" }] }
+do = { one_of = [{ crash = "self" }, { isolate = "self" }, { swizzle = "server" }] }
 [[fault]]
 after = "waiting"
 times = 5

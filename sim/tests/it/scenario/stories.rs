@@ -2,7 +2,7 @@
 //!
 //! Each server of the toy beats every 100 ms from time 0 on, and then sends `Gossip` to the next one.
 
-use seedbed::{Report, RunOptions};
+use seedbed::{Report, RunOptions, Scenario};
 
 use super::rules::faults;
 use super::toy::{run, scenario};
@@ -38,7 +38,7 @@ fn until_ends_a_fault_at_a_match_and_for_is_its_limit() {
 
 #[test]
 fn until_counts_its_matches_from_the_beginning_of_the_fault() {
-    assert_eq!(end_of("do.pause = 'server-2'\nuntil = { sent = 'Gossip', node = 'server-0', nth = 3 }"), Some(500));
+    assert_eq!(end_of("do.pause = 'server-2'\nuntil = { event = 'toy.beat', node = 'server-0', nth = 3 }"), Some(500));
     // The crash itself reports the event.
     assert_eq!(end_of("do.crash = 'server-2'\nuntil.event = 'sim.crashed'"), None);
     let looping = "do.crash_loop = { nodes = 'server-2', up = '50ms', down = '50ms' }";
@@ -69,7 +69,8 @@ fn each_fault_of_a_rule_waits_for_its_own_match() {
 
 #[test]
 fn a_target_can_name_the_node_the_peer_and_the_victims_of_another_rule() {
-    let rules = "[[fault]]\nname = 'gossip'\nat = '450ms'\nwhen = { sent = 'Gossip', node = 'server-1' }\ndo = 'nothing'\n\
+    let rules = "[[fault]]\nname = 'gossip'\nat = '499ms'\n\
+                 when = { sent = 'Gossip', node = 'server-1', where.round = 6 }\ndo = 'nothing'\n\
                  [[fault]]\nname = 'cut'\nafter = 'gossip'\ndelay = '10ms'\nfor = '20ms'\n\
                  do.one_way = { from = 'server', to = 'peer(gossip)' }\n\
                  [[fault]]\nafter = 'cut'\nfor = '1ms'\ndo.pause = 'node(gossip)'\n\
@@ -85,6 +86,19 @@ fn a_target_can_name_the_node_the_peer_and_the_victims_of_another_rule() {
         passed(rules).skipped_faults,
         ["fault-5 happened 0 times, skipped once: `victims(cut)` matched no node"]
     );
+}
+
+#[test]
+fn a_frozen_run_repeats_messages_that_were_held_until_a_trigger() {
+    let rules = "[[fault]]\nname = 'held'\nevery = { draw = ['0s', '200ms'] }\nwhen.delivered = '.*'\n\
+                 until = { sent = 'Gossip', peer = 'self', nth = 2 }\n\
+                 do.one_of = [{ message = 'delay' }, { message = 'duplicate' }, { isolate = 'peer(held)' }]";
+    for seed in seeds::sample(3, 50) {
+        let original = run(&scenario("", "", rules), seed, RunOptions::default().freeze(true));
+        assert!(original.faults.iter().filter(|line| line.contains(" for ")).count() > 5, "{:?}", original.faults);
+        let frozen = Scenario::parse("frozen.toml", &original.frozen.unwrap()).unwrap();
+        assert_eq!(run(&frozen, 0, RunOptions::default()).world, original.world, "seed {seed}");
+    }
 }
 
 #[test]

@@ -331,7 +331,7 @@ fn a_restarted_client_goes_on_as_another_process() {
 #[test]
 fn some_runs_have_no_faults_and_all_durations_follow_the_timeout() {
     let (usual, slow) = (plans("", "actions = []"), plans("", "actions = []\ntimeout = '3s'"));
-    assert!((20..60).contains(&usual.iter().filter(|plan| plan.faults.is_empty()).count()));
+    assert!((5..30).contains(&usual.iter().filter(|plan| plan.faults.is_empty()).count()));
     assert!(usual.iter().zip(&slow).all(|(usual, slow)| 3 * usual.run.main.nanos() == slow.run.main.nanos()));
     let workloads =
         plans("", "workloads = ['read', 'other']").into_iter().map(|plan| plan.workloads[0].name.to_string());

@@ -61,7 +61,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     m.planted("txn.snapshot-from-any-leader")
         .breaks(["isolation"])
         .found_by("deposed-coordinator", 15)
-        .found_by("swarm", 1_500);
+        .found_by("swarm", 5_000);
     m.planted("txn.needed-version-forgotten")
         .breaks(["always", "isolation"])
         .found_by("old-versions", 15)

@@ -208,7 +208,7 @@ fn a_trigger_matches_every_spelling_of_its_call_and_its_path() {
     }
     let out = on(&scenario, "replay FILE 1").out;
     for (index, (call, path, count)) in expected.iter().enumerate() {
-        let matched = out.split_once(&format!(" of {} times", 100 + index));
+        let matched = out.split_once(&format!(" of {}\n", 100 + index));
         let found = matched.map_or(0, |(before, _)| before.rsplit(' ').next().unwrap().parse().unwrap());
         assert_eq!(found, *count, "{call} {path}\n{out}");
     }
