@@ -295,6 +295,29 @@ fn the_system_has_a_virtual_name() {
 }
 
 #[test]
+#[allow(unsafe_code)]
+fn a_fork_handler_of_a_run_does_not_see_the_forks_of_the_simulator() {
+    static CALLED: [AtomicBool; 2] = [AtomicBool::new(false), AtomicBool::new(false)];
+    extern "C" fn handler<const N: usize>() {
+        CALLED[N].store(true, Ordering::Relaxed);
+    }
+    fn register(handler: extern "C" fn()) -> i32 {
+        // SAFETY: the handler only stores to an atomic, which is allowed around a fork.
+        unsafe { libc::pthread_atfork(Some(handler), None, None) }
+    }
+    assert_eq!(value(1, || register(handler::<0>).to_string()), "0");
+    assert_eq!(register(handler::<1>), 0);
+    // SAFETY: the child ends at once, without running any code of this process.
+    unsafe {
+        match libc::fork() {
+            0 => libc::_exit(0),
+            child => assert_eq!(libc::waitpid(child, std::ptr::null_mut(), 0), child),
+        }
+    }
+    assert_eq!(CALLED.each_ref().map(|called| called.load(Ordering::Relaxed)), [false, true]);
+}
+
+#[test]
 fn who_and_where_a_process_is_does_not_depend_on_the_host() {
     assert_eq!(value(1, || std::process::id().to_string()), "1");
     assert_ne!(std::process::id(), 1);

@@ -19,6 +19,7 @@
 //! | sockets, pipes, `poll`, `select`, name resolution, network interfaces | refused |
 //! | threads | refused |
 //! | child processes, `exec`, `syslog`, signals to processes, and inter-process communication | refused |
+//! | `pthread_atfork` | ignored: the handlers are never called |
 //! | blocking in real time: `std::thread::sleep`, `park_timeout`, `recv_timeout`, `Condvar::wait_timeout`, the timed waits of pthreads and semaphores | refused |
 //! | `std::process::exit` and `abort` | the run terminates with a failure that identifies the caller |
 //! | `std::panic::set_hook` and `take_hook` | a hook that replaces the simulator's hook is dropped; a hook that wraps it lasts until the next run |

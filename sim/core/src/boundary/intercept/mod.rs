@@ -261,6 +261,12 @@ calls! {
         Some((u64::from_ne_bytes(bytes) % u64::from(below.max(1))) as c_uint)
     };
 
+    // `pthread_atfork` calls this. A run cannot fork, so its handlers would only see the simulator's own snapshots.
+    // That of `rand` 0.8 makes every later `thread_rng` of the process reseed, so runs would depend on those before
+    // them.
+    __register_atfork(prepare: *mut c_void, parent: *mut c_void, child: *mut c_void, object: *mut c_void) -> c_int,
+        Some(0);
+
     // System calls by number.
     syscall(number: Word, a: Word, b: Word, c: Word, d: Word, e: Word, f: Word) -> Word, {
         // SAFETY: the caller passes the arguments that this system call requires.
