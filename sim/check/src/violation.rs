@@ -21,11 +21,14 @@ pub struct Violation {
     pub details: Option<Box<Details>>,
     /// The source line that reported the violation, which distinguishes the rules of one oracle. It is ignored by `==`.
     pub site: &'static Location<'static>,
+    /// The place in the code under test that has failed, such as `cache_test.go:17`, if the oracle knows it. It then
+    /// distinguishes bugs instead of `site`.
+    pub place: Option<Box<str>>,
 }
 
 impl PartialEq for Violation {
     fn eq(&self, other: &Violation) -> bool {
-        let Violation { about, at_ns, explanation, details, site: _ } = self;
+        let Violation { about, at_ns, explanation, details, site: _, place: _ } = self;
         (about, at_ns, explanation, details) == (&other.about, &other.at_ns, &other.explanation, &other.details)
     }
 }
@@ -35,7 +38,8 @@ impl Violation {
     #[track_caller]
     pub fn new(explanation: impl Into<String>) -> Violation {
         let site = Location::caller();
-        Violation { about: String::new(), at_ns: None, explanation: explanation.into(), details: None, site }
+        let explanation = explanation.into();
+        Violation { about: String::new(), at_ns: None, explanation, details: None, site, place: None }
     }
 
     /// Creates a violation with a subject. `about` becomes part of the signature, so it must not depend on the seed.

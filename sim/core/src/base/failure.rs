@@ -27,6 +27,7 @@ pub struct Failure {
     /// |---|---|
     /// | a panic | its source location: `panic:kv/src/server.rs:120:9` |
     /// | a history that is not linearizable | the kind of operation that cannot be linearized: `linearizable:get`, or `linearizable:scan:several-keys` if each key is linearizable on its own |
+    /// | a test that has failed | the place of its message or its panic: `test:failed:cache_test.go:17` |
     /// | an assertion, a refused call or another violation | the signature and the source line that reported it |
     /// | an isolation anomaly, a lack of progress or any other failure | the signature |
     pub identity: String,
@@ -60,11 +61,15 @@ impl Failure {
     /// The failure for a violation that `oracle` found.
     #[doc(hidden)]
     pub fn of_violation(oracle: &str, violation: &Violation, at_ns: u64, explanation: String) -> Failure {
-        let Violation { about, details, site, .. } = violation;
+        let Violation { about, details, site, place, .. } = violation;
         let kind = FailureKind::Violation { oracle: oracle.to_owned(), about: about.clone() };
         let failure = Failure { details: details.clone(), ..Failure::new(kind, at_ns, explanation) };
-        // The checkers that give details report all violations from one line.
-        if details.is_some() { failure } else { failure.reported_at(site.file(), site.line()) }
+        match place {
+            Some(place) => failure.refined(place),
+            // The checkers that give details report all violations from one line.
+            None if details.is_some() => failure,
+            None => failure.reported_at(site.file(), site.line()),
+        }
     }
 
     /// Appends `detail` to the identity.
