@@ -4,12 +4,16 @@
 //! One round of such a loop takes little virtual time, so polling for a virtual second would cost more than a real
 //! second. The thread is therefore [put to sleep](super::slices) between rounds. A thread that computes looks the same
 //! from outside, but must not be slowed down. A *probe* distinguishes the two. It stops the thread at each of its
-//! steps, while the clocks and all other threads stand still, and hashes the thread's *state*: its registers and the
+//! steps, while virtual time and all other threads stand still, and hashes the thread's *state*: its registers and the
 //! top of its stack. A thread that polls goes through the same states again and again.
 //!
 //! An interpreter that computes also repeats its states, because it keeps its variables on the heap. So from time to
 //! time a probe also checks that a round leaves all of the process's memory unchanged. That check is expensive, so the
 //! interval between checks doubles whenever one passes. A loop that fails the check is never taken for polling again.
+//!
+//! A loop that reads the clock never repeats a state, since no two readings are equal. During a probe they differ by
+//! [a step](STEP_IN_PROBE) that leaves their lowest byte as it is. So once the thread has read the clock, the probe
+//! compares only the lowest byte of every four, which still shows a counter.
 
 use std::collections::BTreeSet;
 
@@ -19,6 +23,7 @@ use seedbed_core::trace::digest::hash_bytes;
 use crate::abi::errno::EAGAIN;
 use crate::abi::{Result, Sysno};
 use crate::process::Thread;
+use crate::process::clocks::STEP_IN_PROBE;
 
 // The following limits are heuristics, and not properties of Linux. Each trades the cost of a probe against the risk of
 // a wrong verdict. Verdicts decide when threads sleep, so changing a limit changes digests.
@@ -123,22 +128,34 @@ pub(super) struct Probe {
     check_interval: u32,
     /// The places of all loops that have failed the check of the memory.
     computing_places: BTreeSet<Place>,
+    /// The state of the monotonic clock when the probe began, or `None` once the thread has read it.
+    unread_clock: Option<u64>,
     /// A buffer for the bytes that are hashed.
     scratch: Vec<u8>,
 }
 
 impl Probe {
     /// Begins a new probe. The results of earlier checks of the memory are kept.
-    pub(super) fn restart(&mut self, random: u64) {
+    pub(super) fn restart(&mut self, thread: &Thread, random: u64) {
+        self.random = random as usize;
+        self.unread_clock = Some(thread.process.clocks.before_next_reading());
+        self.forget_states();
+    }
+
+    fn forget_states(&mut self) {
         self.states.clear();
         self.places.clear();
         self.repeats = 0;
-        self.random = random as usize;
         self.snapshot = None;
     }
 
     /// Records the state of the thread after one more step. Returns `None` if the probe needs further steps.
     pub(super) fn observe(&mut self, thread: &Thread) -> Option<Verdict> {
+        let clock = thread.process.clocks.before_next_reading();
+        if self.unread_clock.take_if(|before| clock >= *before + STEP_IN_PROBE).is_some() {
+            // They were hashed in the other way.
+            self.forget_states();
+        }
         let state = self.hash_state(thread);
         if let Some(snapshot) = self.snapshot.take() {
             return self.check_memory(thread, state, snapshot);
@@ -202,11 +219,20 @@ impl Probe {
         Some(Verdict::Computes)
     }
 
+    fn hash_scratch(&mut self) -> u64 {
+        if self.unread_clock.is_none() {
+            for word in self.scratch.as_chunks_mut::<4>().0 {
+                *word = (u32::from_le_bytes(*word) % STEP_IN_PROBE as u32).to_le_bytes();
+            }
+        }
+        hash_bytes(&self.scratch)
+    }
+
     fn hash_page(&mut self, thread: &Thread, page: usize) -> u64 {
         self.scratch.clear();
         // A page beyond the end of its file cannot be read.
         _ = thread.memory.read_bytes(page, PAGE, &mut self.scratch);
-        hash_bytes(&self.scratch)
+        self.hash_scratch()
     }
 
     fn hash_state(&mut self, thread: &Thread) -> u64 {
@@ -220,6 +246,6 @@ impl Probe {
         context.append_live_registers(&mut self.scratch);
         // A stack that cannot be read adds nothing.
         _ = thread.memory.read_bytes(stack, stack_len, &mut self.scratch);
-        hash_bytes(&self.scratch)
+        self.hash_scratch()
     }
 }

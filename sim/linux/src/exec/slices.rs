@@ -192,7 +192,7 @@ impl Slices {
         self.resume();
         let probe_after = if self.polled_steps > 0 { PROBE_POLLER_AFTER } else { PROBE_AFTER };
         if thread.cpu.is_polling.get() || self.burst.idle_steps >= probe_after {
-            self.probe.restart(random_word(thread));
+            self.probe.restart(thread, random_word(thread));
             self.preemption_ns = 0;
             thread.cpu.is_probed.set(true);
             // With this budget the thread returns to the simulator after each step.

@@ -15,6 +15,11 @@ use crate::abi::Result;
 use crate::abi::errno::EINVAL;
 use crate::time::{Clock, Deadline, Steps, cpu_time, monotonic};
 
+/// The nanoseconds that a reading adds while a probe tests whether the thread busy-waits: see `exec::polling`. The
+/// lowest byte of a reading, and of a sum or a difference of readings, then stays the same. A second is a multiple of
+/// it too.
+pub(crate) const STEP_IN_PROBE: u64 = 1 << 8;
+
 /// What a process has read of the clocks, and the processor time that it has used.
 ///
 /// Virtual time stands still while a thread runs, but two readings of a clock must differ, as on real hardware. So each
@@ -110,22 +115,20 @@ impl Thread {
         Ok(steps)
     }
 
-    /// Reads a clock. Each reading of the monotonic or the wall clock adds a nanosecond, except while a probe tests
-    /// whether the thread busy-waits: see `exec::polling`.
-    pub(crate) fn read_clock(&self, clock: &Clock) -> Duration {
+    /// Reads a clock. Each reading of the monotonic or the wall clock adds a nanosecond. During a probe it adds
+    /// `step_in_probe`, which is zero for a call with a coarser unit: its readings can be equal on Linux too.
+    pub(crate) fn read_clock(&self, clock: &Clock, step_in_probe: u64) -> Duration {
         // CPU time gets no lead. The lead shrinks as virtual time passes, which could make CPU time go backwards.
         if let Clock::Cpu(_) = clock {
             return clock.now();
         }
         let clocks = &self.process.clocks;
-        // During a probe the readings must be equal, so that a loop on the clock repeats its states.
-        let advance = if self.cpu.is_probed.get() { 0 } else { 1 };
+        let advance = if self.cpu.is_probed.get() { step_in_probe } else { 1 };
         clocks.set_last_reading(clocks.before_next_reading() + advance);
         clock.now() + clocks.lead()
     }
 
-    /// The processor's time-stamp counter, which runs at 1 GHz. Unlike the clocks it also advances during a probe,
-    /// since no two readings are equal on a real processor, and programs divide by their difference.
+    /// The processor's time-stamp counter, which runs at 1 GHz. No two readings are equal, as on a real processor.
     pub(crate) fn time_stamp_counter(&self) -> u64 {
         // What the dynamic linker does depends on the host, so its readings must not advance the clock.
         if self.is_in_linker() {

@@ -77,7 +77,7 @@ pub(crate) struct Cpu {
     pub budget: Cell<i64>,
     /// All steps that it has taken.
     pub steps: Steps,
-    /// Whether a probe is testing if the thread busy-waits: see `exec::polling`. The clocks stand still meanwhile.
+    /// Whether a probe is testing if the thread busy-waits: see `exec::polling`.
     pub is_probed: Cell<bool>,
     /// Whether its last probe has found that it busy-waits.
     pub is_polling: Cell<bool>,

@@ -6,6 +6,7 @@ use crate::abi::errno::*;
 use crate::abi::time::{Timespec, Timeval, ticks};
 use crate::abi::{Ptr, RESIDENT, Result, require, structures};
 use crate::process::Thread;
+use crate::process::clocks::STEP_IN_PROBE;
 use crate::time::{Clock, cpu_time};
 
 /// The default of `PR_SET_TIMERSLACK`, in nanoseconds.
@@ -34,7 +35,7 @@ impl Usage {
 }
 
 pub(super) fn clock_gettime(thread: &Thread, clock: i32, into: Ptr<Timespec>) -> Result<()> {
-    thread.write(into, thread.read_clock(&thread.clock(clock)?).into())
+    thread.write(into, thread.read_clock(&thread.clock(clock)?, STEP_IN_PROBE).into())
 }
 
 pub(super) fn clock_getres(thread: &Thread, clock: i32, into: Ptr<Timespec>) -> Result<()> {
@@ -51,14 +52,14 @@ pub(super) fn clock_settime(thread: &Thread, clock: i32, time: Ptr<Timespec>) ->
 }
 
 pub(super) fn gettimeofday(thread: &Thread, into: Ptr<Timeval>, zone: Ptr<[i32; 2]>) -> Result<()> {
-    let stored_time = thread.write_optional(into, thread.read_clock(&Clock::Realtime).into());
+    let stored_time = thread.write_optional(into, thread.read_clock(&Clock::Realtime, 0).into());
     // The time zone is always UTC.
     let stored_zone = thread.write_optional(zone, [0; 2]);
     stored_time.and(stored_zone)
 }
 
 pub(super) fn time(thread: &Thread, into: Ptr<u64>) -> Result<u64> {
-    let seconds = thread.read_clock(&Clock::Realtime).as_secs();
+    let seconds = thread.read_clock(&Clock::Realtime, 0).as_secs();
     thread.write_optional(into, seconds)?;
     Ok(seconds)
 }
@@ -88,11 +89,16 @@ pub(super) async fn nanosleep(
     Err(EINTR)
 }
 
+/// The time by which Linux may delay the timers of a thread: see `PR_SET_TIMERSLACK` in prctl(2).
+pub(super) fn timer_slack(thread: &Thread) -> Duration {
+    let slack = thread.process.settings.borrow().get(&libc::PR_SET_TIMERSLACK).copied().unwrap_or(TIMER_SLACK);
+    Duration::from_nanos(slack as u64)
+}
+
 /// How long a sleep lasts. Linux may extend any sleep by the timer slack. That matters only for a sleep that is shorter
 /// than the slack, so only such a sleep is extended here.
 fn extend_sleep(thread: &Thread, time: Duration) -> Duration {
-    let slack = thread.process.settings.borrow().get(&libc::PR_SET_TIMERSLACK).copied().unwrap_or(TIMER_SLACK);
-    let slack = Duration::from_nanos(slack as u64);
+    let slack = timer_slack(thread);
     if time.is_zero() || time >= slack {
         return time;
     }

@@ -86,6 +86,7 @@ const ODDITIES: &[Oddity] = &[
     ("replaces_its_output", "os.Stdout, _ = os.OpenFile(os.DevNull, os.O_WRONLY, 0)"),
     ("has_a_subtest_that_skips", r#"t.Run("a", func(t *testing.T) { t.Skip() })"#),
     ("has_parallel_subtests", r#"t.Parallel(); t.Run("TestRow", func(t *testing.T) { t.Parallel() })"#),
+    ("expects_the_clock_to_advance", "for n := 0; n < 20000; n++ { if time.Since(time.Now()) <= 0 { t.FailNow() } }"),
     ("skips_at_times", "if sometimes() { t.Skip() }"),
     ("recovers_from_a_panic", "defer func() { recover() }(); var p *int; *p = 1"),
     ("survives_a_declined_call", "declined()"),

@@ -118,6 +118,8 @@ const ODDITIES: &[Oddity] = &[
     ("expects_its_child_to_fail", "assert!(!run_as_child().unwrap().success());"),
     ("expects_its_child_to_abort", "assert!(!run_as_child().unwrap_or_else(|| process::abort()).success());"),
     ("expects_its_child_to_exit_early", "assert!(run_as_child().unwrap_or_else(|| process::exit(0)).success());"),
+    ("expects_the_clock_to_advance",
+        "use std::time::Instant; for _ in 0..20_000 { assert!(Instant::now() < Instant::now()) }"),
     ("reads_its_input", r#"assert_eq!(io::read_to_string(io::stdin()).unwrap(), "");"#),
     ("sleeps_almost_until_the_limit", "if is_simulated() { thread::sleep(Duration::from_secs(599)) }"),
 ];
