@@ -16,7 +16,7 @@ use std::sync::Arc;
 use loader::{
     AccessFilter, AddressSpace, Exec, Functions, LoadError, MappedFile, SLOTS, Sanitizer, Selection, SiteFilter,
 };
-pub(crate) use script::MAX_SCRIPTS;
+pub(crate) use script::{MAX_SCRIPTS, interpreter};
 use seedbed_core::api::node;
 use seedbed_core::devices::disk::{path_from_bytes, path_to_bytes};
 use seedbed_core::observation::occurrence::Watch;
@@ -100,7 +100,7 @@ impl Invocation {
     /// If the file is a script, rewrites the arguments for its interpreter, and returns the interpreter's path. The
     /// caller must then replace the file by the interpreter.
     pub(crate) fn pass_to_interpreter(&mut self) -> Option<String> {
-        let words = script::interpreter(self.exe.file.contents.bytes())?;
+        let words = interpreter(self.exe.file.contents.bytes())?;
         let script = std::mem::replace(&mut self.named, path_from_bytes(&words[0]));
         // As in execve(2), `argv[0]` is replaced by the interpreter, its optional argument, and the script's path.
         self.args.splice(..1, words.into_iter().chain([path_to_bytes(&script)]));

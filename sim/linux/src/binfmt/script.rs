@@ -8,7 +8,7 @@ pub(crate) const MAX_SCRIPTS: usize = 5;
 
 /// Returns the path of a script's interpreter, followed by its argument if it has one. Returns `None` if the bytes do
 /// not begin with a `#!` line that names an interpreter.
-pub(super) fn interpreter(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
+pub(crate) fn interpreter(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
     // Linux uses the last byte of its buffer for a terminating NUL.
     let head = bytes[..bytes.len().min(HEAD - 1)].strip_prefix(b"#!")?;
     let line = head.split(|byte| b"\n\0".contains(byte)).next()?;

@@ -204,6 +204,13 @@ pub fn files_of(executable: &Path) -> Vec<PathBuf> {
     paths
 }
 
+/// Returns the words of the `#!` line with which a script begins: its interpreter, and perhaps an argument. The list is
+/// empty for any other file. Call this function outside a run.
+pub fn interpreter_of(script: &Path) -> Vec<String> {
+    let words = loader::MappedFile::open(script).ok().and_then(|file| crate::binfmt::interpreter(file.bytes()));
+    words.iter().flatten().map(|word| String::from_utf8_lossy(word).into_owned()).collect()
+}
+
 /// Checks that a program can be loaded, and returns the path of its executable on the host.
 fn check(program: Spawn) -> Result<PathBuf, ExecutableError> {
     let checked = crate::binfmt::set_up(program).and_then(|tree| {

@@ -9,12 +9,15 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use builtin::Runner;
-use seedbed::program::{Executable, files_of, scratch_directory};
+use seedbed::program::{Executable, files_of, interpreter_of, scratch_directory};
 
 use super::go::WRITABLE;
 use super::suite::{Framework, ListedTest, Settings, Suite};
 use crate::base::exit::BadInput;
 use crate::base::text;
+
+/// The longest chain of scripts that Linux executes. The limit also ends a cycle.
+const MAX_INTERPRETERS: usize = 5;
 
 /// A command with its arguments.
 pub(crate) struct TestCommand {
@@ -30,9 +33,12 @@ impl Framework for TestCommand {
         check_loadable(&program)?;
         let name = self.words.iter().map(|word| text::quoted(word)).collect::<Vec<_>>().join(" ");
 
-        // The command sees the directories in PATH, its own installation, and the project.
+        // The command sees the directories in PATH, its own installation and that of its interpreter, and the project.
         let project = directory.ancestors().find(|it| it.join(".git").exists() || it.join("go.mod").exists());
-        let installed = [program.clone(), program.canonicalize()?].into_iter().flat_map(|file| files_of(&file));
+        let executed = std::iter::successors(Some(program.clone()), |file| interpreter(file, directory, &searched));
+        let executed = Vec::from_iter(executed.take(MAX_INTERPRETERS + 1));
+        let linked = executed.iter().filter_map(|file| file.canonicalize().ok());
+        let installed = linked.chain(executed.clone()).flat_map(|file| files_of(&file));
         let candidates = searched.into_iter().chain(installed).chain(project.map(Path::to_owned));
         let own = candidates.filter(|it| {
             let is_below_root = it.is_absolute() && it.parent().is_some();
@@ -69,6 +75,18 @@ fn find(command: &str, directory: &Path, searched: &[PathBuf]) -> Result<PathBuf
         let title = format!("expected a command after `--`, found `{command}`, which is not an executable file");
         BadInput::error(title, "specify a command in PATH, or a path such as `./run-tests`")
     })
+}
+
+/// The file that interprets a script, if it exists. For `#!/usr/bin/env NAME`, that is the command which `env` finds.
+fn interpreter(script: &Path, directory: &Path, searched: &[PathBuf]) -> Option<PathBuf> {
+    let line = interpreter_of(script);
+    let command = match &line[..] {
+        [env, words] if env.ends_with("/env") => {
+            words.split_whitespace().find(|word| !word.starts_with('-') && !word.contains('='))?
+        }
+        _ => line.first()?,
+    };
+    find(command, directory, searched).ok()
 }
 
 /// Fails if a binary cannot run in the simulator. Without this check, the shell that starts the binary would
