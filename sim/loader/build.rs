@@ -7,11 +7,12 @@ fn main() {
     println!("cargo::rerun-if-changed=guest");
     let (out, target) = (var("OUT_DIR").unwrap(), var("TARGET").unwrap());
     let library = ["--crate-type=cdylib", "-Cstrip=symbols", "-Clink-arg=-nostartfiles", "-Clink-arg=-Wl,-z,norelro"];
-    let object = ["--crate-type=lib", "--emit=obj", "-Ccodegen-units=1", "-Cforce-unwind-tables=yes"];
+    let tables = ["-Cforce-unwind-tables=yes", "-Cforce-frame-pointers=yes"];
+    let object = [&["--crate-type=lib", "--emit=obj", "-Ccodegen-units=1"][..], &tables].concat();
     if target != "x86_64-unknown-linux-gnu" {
         return;
     }
-    for (source, result, flags) in [("preload.rs", "preload.so", library), ("atomics.rs", "atomics.o", object)] {
+    for (source, result, flags) in [("preload.rs", "preload.so", &library[..]), ("atomics.rs", "atomics.o", &object)] {
         let result = format!("{out}/{result}");
         let mut rustc = Command::new(var("RUSTC").unwrap());
         rustc.args(["--edition=2024", "-Copt-level=2", "-Cpanic=abort", "--target", &target]).args(flags);

@@ -1,5 +1,8 @@
 //! Counted atomics. LLVM's pass `tsan` turns each atomic operation of a program into a call of a function here, which
 //! spends a step of the thread's budget first. Outside of the simulator the budget never ends.
+//!
+//! When a thread stops before an operation, the simulator can ask it to stop after that operation too. What follows may
+//! be a plain access in unsafe code, or an atomic one in the precompiled standard library, and neither is counted.
 
 #![no_std]
 #![allow(dead_code)]
@@ -15,33 +18,42 @@ static OWN: AtomicI64 = AtomicI64::new(1);
 static CURRENT: AtomicPtr<AtomicI64> = AtomicPtr::new((&raw const OWN).cast_mut());
 
 #[inline(always)]
-fn spend() {
+fn counted<T>(operation: impl FnOnce() -> T) -> T {
     // SAFETY: the pointer is to `OWN`, or into the simulator's page, which is never unmapped.
     let budget = unsafe { &*CURRENT.load(Relaxed) };
     // Two steps without a lock: real threads may lose counts, and those of the simulator do not run at once.
     let left = budget.load(Relaxed).wrapping_sub(1);
     budget.store(left, Relaxed);
-    if left <= 0 {
-        spent();
+    let stops_again = left <= 0 && stop();
+    let result = operation();
+    if stops_again {
+        stop();
     }
+    result
 }
 
+/// Returns to the simulator, if there is one, and tells whether it has answered with 0 to ask for a second stop.
 #[cold]
 #[inline(never)]
-fn spent() {
+fn stop() -> bool {
+    let result: usize;
     if CURRENT.load(Relaxed).addr() == BUDGET {
         // SAFETY: the gate preserves what a C function preserves.
-        return unsafe {
-            asm!("lea rcx, [rip + 2f]; jmp [r11]; 2:", in("rax") SYS_PREEMPT, in("r11") GATE, clobber_abi("C"))
-        };
+        unsafe {
+            asm!(
+                "lea rcx, [rip + 2f]; jmp [r11]; 2:",
+                inlateout("rax") SYS_PREEMPT => result, in("r11") GATE, clobber_abi("C"),
+            );
+        }
+        return result == 0;
     }
-    let result: usize;
     // SAFETY: the call has no arguments and touches no memory.
     unsafe { asm!("syscall", inlateout("rax") SYS_ATTACH => result, out("rcx") _, out("r11") _) };
     match result {
         0 => CURRENT.store(BUDGET as *mut AtomicI64, Relaxed),
         _ => OWN.store(i64::MAX, Relaxed),
     }
+    false
 }
 
 /// The functions for one width. Each ignores the orderings that it is given: none is stronger than `SeqCst`.
@@ -52,14 +64,12 @@ macro_rules! width {
         const _: () = {
             #[unsafe(export_name = concat!("__tsan_atomic", $bits, "_load"))]
             extern "C" fn load(atomic: &$atomic) -> $value {
-                spend();
-                atomic.load(SeqCst)
+                counted(|| atomic.load(SeqCst))
             }
 
             #[unsafe(export_name = concat!("__tsan_atomic", $bits, "_compare_exchange_val"))]
             extern "C" fn compare_exchange(atomic: &$atomic, expected: $value, new: $value) -> $value {
-                spend();
-                let (Ok(old) | Err(old)) = atomic.compare_exchange(expected, new, SeqCst, SeqCst);
+                let (Ok(old) | Err(old)) = counted(|| atomic.compare_exchange(expected, new, SeqCst, SeqCst));
                 old
             }
         };
@@ -68,8 +78,7 @@ macro_rules! width {
         const _: () = {
             #[unsafe(export_name = concat!("__tsan_atomic", $bits, "_", $name))]
             extern "C" fn update(atomic: &$atomic, value: $value) -> $value {
-                spend();
-                atomic.$method(value, SeqCst)
+                counted(|| atomic.$method(value, SeqCst))
             }
         };
     )*};

@@ -80,6 +80,7 @@ impl AddressSpace {
         self.update(&stack_range, |area| area.backing = Backing::Stack);
 
         self.layout.ignores_hints_below = needless_hints(exec.executable);
+        self.layout.has_atomic_sites = exec.breakpoints.synchronization.is_some() && exec.executable.counts_atomics();
         let elf = exec.executable.elf()?;
         let base = self.load_executable(exec, &elf)?;
 

@@ -31,7 +31,7 @@ mod timers;
 mod waker;
 
 pub use policy::{Policy, Slice};
-pub use preemptions::{ListedPreemption, Preempted, PreemptionPlan, Preemptions, Site};
+pub use preemptions::{ListedPreemption, Preempted, PreemptionPlan, Preemptions, Site, SiteKind};
 pub(crate) use queue::TimerId;
 pub(crate) use schedule::LIVELOCK_POLLS;
 pub use schedule::{CALL_NS, CALL_STEPS, CpuModel};

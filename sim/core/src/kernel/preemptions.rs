@@ -1,9 +1,9 @@
 //! The preemptions of threads at breakpoints and system calls.
 //!
-//! A *site* is an instruction with a breakpoint, or a kind of system call. Each time that a thread of a node reaches a
-//! site is a *hit*. A site and the number of a hit name a moment of a run, and that name mostly survives changes to
-//! other parts of the run. So the preemptions of a run can be written as a list, from which the shrinker removes those
-//! that a failure does not need.
+//! A *site* is an instruction with a breakpoint, a counted atomic, or a kind of system call. Each time that a thread of
+//! a node reaches a site is a *hit*. A site and the number of a hit name a moment of a run, and that name mostly
+//! survives changes to other parts of the run. So the preemptions of a run can be written as a list, from which the
+//! shrinker removes those that a failure does not need.
 //!
 //! The seed draws the preemptions of a run by a [`Strategy`]. In addition it may choose one hit for a *stall*, which is
 //! a preemption that lasts much longer than the others.
@@ -24,6 +24,9 @@ use crate::trace::digest::hash_bytes;
 /// More would break the timing that correct programs may expect of a busy host.
 const FREE_NS: u64 = 32_000_000;
 const SHARE_DIVISOR: u64 = 8;
+
+/// Preemptions between bytecodes have this much time of their own, which is enough for more than a hundred.
+const FREE_BYTECODE_NS: u64 = 12_000_000;
 
 /// A run with more preemptions does not list them.
 const MAX_LISTED: usize = 1 << 16;
@@ -70,9 +73,21 @@ pub struct PreemptionPlan {
 pub struct Site<'a> {
     /// The name of the instruction or the system call.
     pub name: &'a str,
-    /// Whether it is in Go's libraries. A small test has far more hits there than in its own code, so the rare
-    /// decisions, which are stalls and change points, leave these hits out.
-    pub is_in_go_library: bool,
+    /// What kind of code it is in.
+    pub kind: SiteKind,
+}
+
+/// The kinds of site, which the seed treats differently.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SiteKind {
+    /// It is in the program's own code, or not known to be anywhere else.
+    Own,
+    /// It is in a library. A small test has far more hits there than in its own code, so the rare decisions, which are
+    /// stalls and change points, leave these hits out.
+    Library,
+    /// CPython jumps to its next bytecode there. A preemption makes it pass its global lock to another thread, however
+    /// short that preemption is.
+    Bytecode,
 }
 
 /// A preemption that begins now.
@@ -136,6 +151,8 @@ pub struct Preemptions {
     /// The listed preemptions that are still to come, by the hash of their site and by their hit.
     due: BTreeMap<(u64, u64), Vec<ListedPreemption>>,
     spent: BTreeMap<NodeId, Spent>,
+    /// The same for the preemptions between bytecodes, for which those at the interpreter's locks would leave no time.
+    spent_in_bytecode: BTreeMap<NodeId, Spent>,
     has_stalled: bool,
     happened: Vec<ListedPreemption>,
 }
@@ -147,10 +164,20 @@ impl Preemptions {
             due.entry((hash_bytes(listed.at.as_bytes()), listed.hit)).or_default().push(listed.clone());
         }
         let [breakpoints, key] = ["breakpoints", "preemptions"].map(|name| seed.key(Purpose::Schedule, name));
-        let (forced, hits, spent) = Default::default();
-        let strategy = Strategy::draw(policy, key);
-        let (has_stalled, happened) = Default::default();
-        Preemptions { plan, forced, policy, strategy, breakpoints, key, hits, due, spent, has_stalled, happened }
+        Preemptions {
+            plan,
+            forced: Forced::default(),
+            policy,
+            strategy: Strategy::draw(policy, key),
+            breakpoints,
+            key,
+            hits: BTreeMap::new(),
+            due,
+            spent: BTreeMap::new(),
+            spent_in_bytecode: BTreeMap::new(),
+            has_stalled: false,
+            happened: Vec::new(),
+        }
     }
 
     /// Draws all further preemptions from another seed.
@@ -187,12 +214,23 @@ impl Preemptions {
         move |address, count| key.draw(address, 1).unit() < share.min(MAX_ACCESSES / count as f64)
     }
 
+    /// Renews a node's allowance for preemptions between bytecodes, because a process that had one thread starts
+    /// another. Computation takes no virtual time, so the first tests of a suite would otherwise use up all of it.
+    pub fn renew_bytecode_allowance(&mut self, node: NodeId) {
+        self.spent_in_bytecode.remove(&node);
+    }
+
+    /// How often the threads of a node have hit the site with this name.
+    pub fn hits_of(&self, node: NodeId, site: &str) -> u64 {
+        self.hits.get(&(node, hash_bytes(site.as_bytes()))).copied().unwrap_or(0)
+    }
+
     /// Counts a hit of a site at the time `now`, and decides whether the thread with this id is preempted there.
     pub fn hit(&mut self, node: NodeId, node_name: &str, thread: i32, site: Site<'_>, now: u64) -> Option<Preempted> {
         let hash = hash_bytes(site.name.as_bytes());
         let hit = *self.hits.entry((node, hash)).and_modify(|hits| *hits += 1).or_insert(1);
         let draw = self.key.draw(hash ^ hash_bytes(node_name.as_bytes()), hit);
-        let is_stall = self.plan.preemptions.is_none() && !site.is_in_go_library && self.stalls(draw, hit);
+        let is_stall = self.plan.preemptions.is_none() && site.kind != SiteKind::Library && self.stalls(draw, hit);
         let lasts = if self.plan.preemptions.is_some() {
             let due = self.due.get_mut(&(hash, hit))?;
             let index = due.iter().position(|listed| listed.on == node_name)?;
@@ -201,10 +239,9 @@ impl Preemptions {
             self.has_stalled = true;
             self.plan.stall.nanos()
         } else {
-            let hit =
-                Hit { thread: (node, thread), site: hash, is_in_go_library: site.is_in_go_library, number: hit, draw };
+            let hit = Hit { thread: (node, thread), site: hash, kind: site.kind, number: hit, draw };
             let lasts = self.strategy.decide(self.key, hit).filter(|_| self.are_at_sites())?;
-            self.spend(node, now, lasts)?
+            self.spend(node, site.kind, now, lasts)?
         };
         if self.happened.len() <= MAX_LISTED {
             let (on, at) = (node_name.to_owned(), site.name.to_owned());
@@ -227,11 +264,15 @@ impl Preemptions {
 
     /// Charges a preemption to its node, and returns its length, unless the node has had its share. Preemptions that
     /// overlap count once, since they delay no thread further.
-    fn spend(&mut self, node: NodeId, now: u64, lasts: u64) -> Option<u64> {
-        let spent = self.spent.entry(node).or_default();
+    fn spend(&mut self, node: NodeId, kind: SiteKind, now: u64, lasts: u64) -> Option<u64> {
+        let (account, free_ns) = match kind {
+            SiteKind::Own | SiteKind::Library => (&mut self.spent, FREE_NS),
+            SiteKind::Bytecode => (&mut self.spent_in_bytecode, FREE_BYTECODE_NS),
+        };
+        let spent = account.entry(node).or_default();
         let until_ns = spent.until_ns.max(now + lasts);
         let total_ns = spent.total_ns + (until_ns - spent.until_ns.max(now));
-        if total_ns > FREE_NS + now / SHARE_DIVISOR {
+        if total_ns > free_ns + now / SHARE_DIVISOR {
             return None;
         }
         *spent = Spent { total_ns, until_ns };

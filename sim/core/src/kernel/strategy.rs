@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::policy::{Policy, log_uniform};
+use super::preemptions::SiteKind;
 use crate::base::NodeId;
 use crate::base::seed::{Draw, Key};
 
@@ -23,6 +24,9 @@ const BARRIER_HITS: u64 = 3;
 /// The steps for which barriers last. That is enough for a hundred threads that each run a short function.
 const BARRIER_STEPS: u64 = 2048;
 
+/// The length of a preemption between bytecodes, in which another thread must wake up and ask for the global lock.
+const SWITCH_NS: u64 = 100_000;
+
 /// A thread, by its node and its id.
 type Thread = (NodeId, i32);
 
@@ -31,7 +35,7 @@ pub(super) struct Hit {
     pub thread: Thread,
     /// The hash of the site.
     pub site: u64,
-    pub is_in_go_library: bool,
+    pub kind: SiteKind,
     /// The number of the hit among those of its site and its node, from 1.
     pub number: u64,
     /// A draw for this hit alone.
@@ -43,9 +47,11 @@ pub(super) struct Hit {
 pub(super) struct Strategy {
     is_fifo: bool,
     opening: Option<Opening>,
-    /// The number of steps that the opening lasts, and the number so far. A step is a hit outside of Go's libraries.
+    /// The number of steps that the opening lasts, and the number so far. A step is a hit in the program's own code.
     length: u64,
     steps: u64,
+    /// The bytecodes until an interpreter next switches threads.
+    bytecodes_left: u64,
 }
 
 /// A few preemptions that are aimed at one kind of bug, and that others would only disturb.
@@ -84,17 +90,24 @@ impl Strategy {
                 (Some(Opening::ChangePoints(steps.collect())), length)
             }
         };
-        Strategy { is_fifo: policy == Policy::Fifo, opening, length, steps: 0 }
+        Strategy {
+            is_fifo: policy == Policy::Fifo,
+            opening,
+            length,
+            steps: 0,
+            bytecodes_left: key.draw(RUN, 6).below(64),
+        }
     }
 
     /// Returns the length of the preemption at a hit in nanoseconds, if there is one. It is a whole number of
     /// microseconds.
     pub(super) fn decide(&mut self, key: Key, hit: Hit) -> Option<u64> {
-        self.steps += u64::from(!hit.is_in_go_library);
+        self.steps += u64::from(hit.kind == SiteKind::Own);
         let lasts = match self.opening.as_mut().filter(|_| self.steps <= self.length) {
             None if self.is_fifo => None,
+            _ if hit.kind == SiteKind::Bytecode => switch_threads(key, &hit, &mut self.bytecodes_left),
             None => scatter(key, &hit),
-            Some(_) if hit.is_in_go_library => None,
+            Some(_) if hit.kind == SiteKind::Library => None,
             Some(Opening::Barriers { one_in, hits, first }) => {
                 if *first.get_or_insert(hit.thread) == hit.thread {
                     return None;
@@ -124,6 +137,21 @@ fn scatter(key: Key, hit: &Hit) -> Option<u64> {
     is_preempted.then(|| log_uniform(hit.draw.again(), shortest, longest))
 }
 
+/// Preempts an interpreter at the end of each time slice, which is counted in bytecodes. Each of its sites serves all
+/// uses of one opcode, so the number of a hit does not tell how well the interpreted code has been tested.
+///
+/// The slices of a run have similar lengths. With a chance for each hit, the next switch would often come before the
+/// other thread has reached the window that this one has opened.
+fn switch_threads(key: Key, hit: &Hit, bytecodes_left: &mut u64) -> Option<u64> {
+    if *bytecodes_left > 0 {
+        *bytecodes_left -= 1;
+        return None;
+    }
+    let shortest = 1 << key.draw(RUN, 5).between(4, 7);
+    *bytecodes_left = shortest + hit.draw.below(2 * shortest);
+    Some(SWITCH_NS)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -135,7 +163,7 @@ mod tests {
         let mut strategy = Strategy::draw(policy, key);
         let hit = |step: u64| {
             let (thread, site) = ((NodeId(0), 100), 1000 + step);
-            Hit { thread, site, is_in_go_library: false, number: 1, draw: key.draw(site, 1) }
+            Hit { thread, site, kind: SiteKind::Own, number: 1, draw: key.draw(site, 1) }
         };
         let steps = (1..=64).filter(|step| strategy.decide(key, hit(*step)).is_some()).collect();
         (strategy, steps)

@@ -9,6 +9,7 @@
 //! | [`DynExecutable`], [`Runtime`] | an executable that a system declares, and the layer that runs it |
 //! | [`Executables`] | where the runs of this process find their executables |
 //! | [`HostFiles`], [`processor`] | what a run has used of the host |
+//! | [`Choices`] | what the seed could vary in a test |
 //! | [`CodeMeter`], [`ReachedCode`], [`CodeMap`] | code coverage |
 //! | [`RunningThread`] | a thread at a breakpoint of a replay |
 
@@ -22,7 +23,20 @@ pub use executables::Executables;
 pub use files::HostFiles;
 pub use platform::code::{BlockLine, CodeMap, CodeMeter, MappedFunction, ReachedBlocks, ReachedCode, SourceFile};
 pub use platform::processor::describe as processor;
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Serialize, Serializer};
+
+/// What the seed could vary in the run of a test. It tells whether further seeds are worth their cost.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Choices {
+    /// The number of events and hits of breakpoints before the test first started a thread, a goroutine or a process,
+    /// used the network, or waited for a timer. `None` if it never did, so that it had only one schedule.
+    pub work_before_schedule: Option<u64>,
+    /// Whether it has used something that is drawn: random numbers, or the order of a hash table or a directory.
+    pub has_drawn: bool,
+    /// Whether it has generated machine code, in which no thread can be preempted.
+    pub has_generated_code: bool,
+}
 
 /// An executable that a system declares. `seedbed::program::Executable` implements it.
 pub trait DynExecutable: Debug + Send + Sync {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::{World, try_with};
 use crate::base::{Failure, FailureKind};
-use crate::programs::{CodeMeter, HostFiles};
+use crate::programs::{Choices, CodeMeter, HostFiles};
 
 /// What the programs of a run have used of the host.
 #[derive(Default)]
@@ -20,6 +20,8 @@ pub struct HostUse {
     pub hints: BTreeSet<String>,
     /// See `ProgramsReport::breakpoint_hits`.
     pub breakpoint_hits: u64,
+    /// See `ProgramsReport::choices`.
+    pub choices: Choices,
     /// See `RunOptions::code_meter`.
     pub code_meter: Option<Arc<CodeMeter>>,
     /// The first trouble on the host. It voids the run: see [`fail_host`].

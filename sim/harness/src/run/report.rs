@@ -149,6 +149,8 @@ pub struct ProgramsReport {
     pub preemptions: Vec<ListedPreemption>,
     /// How often programs have stopped at a breakpoint. That is not an event, but costs about as much CPU time.
     pub breakpoint_hits: u64,
+    /// What the seed could vary, if a program was run as a test.
+    pub choices: programs::Choices,
 }
 
 /// What was measured during a run, and may differ when it is repeated.
@@ -244,6 +246,7 @@ impl Judged<'_> {
         programs.unmatched_replies = finished.history.unmatched_replies();
         world::with(|world| {
             programs.breakpoint_hits = world.host.breakpoint_hits;
+            programs.choices = world.host.choices;
             programs.hints = std::mem::take(&mut world.host.hints);
             programs.declined = world.host.declined.drain(..).collect();
             if has_failed {

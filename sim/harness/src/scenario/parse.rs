@@ -92,6 +92,12 @@ impl Draft {
         ScenarioError::new(self.source.clone(), problems)
     }
 
+    /// Returns the number of consecutive seeds that share a setup, which is at least 1.
+    pub fn seeds_per_setup(&self) -> u64 {
+        let written = locate::value_at(&self.tree, &["run", "seeds_per_setup"]);
+        written.and_then(|value| document::from_value(value).ok()).unwrap_or(1).max(1)
+    }
+
     /// Resolves the draws and reads the plan, recovering from each error. With a system, the plan also has its swarm
     /// and the workloads that it suggests.
     pub(super) fn read(&self, choices: Choices, system: Option<(&dyn DynSystem, &Description)>) -> Sample {
@@ -105,8 +111,7 @@ impl Draft {
         }
         let mut tree = Table::clone(&self.tree);
         let seeds_per_setup = locate::value_at(&self.tree, &["run", "seeds_per_setup"]);
-        let written = seeds_per_setup.and_then(|value| document::from_value(value).ok());
-        let choices = choices.sharing(written.unwrap_or(1));
+        let choices = choices.sharing(self.seeds_per_setup());
         let mut draws = draw::resolve(&mut tree, choices);
         if let Some(drawn) = seeds_per_setup.filter(|value| value.get_ref().as_table().is_some()) {
             let problem = Diagnostic::error("expected a number for `seeds_per_setup`, found a table");

@@ -8,7 +8,7 @@ use std::task::Poll;
 
 use loader::{Breakpoint, Counters, Fault, TestEvent, Trap};
 use seedbed_core::api::task;
-use seedbed_core::kernel::{CALL_STEPS, Site, Slice};
+use seedbed_core::kernel::{CALL_STEPS, Site, SiteKind, Slice};
 use seedbed_core::observation::occurrence::Occurrence;
 use seedbed_core::trace::Kind;
 use seedbed_core::trace::digest::Tag;
@@ -18,12 +18,12 @@ use seedbed_core::world::{self, fatal};
 
 use super::polling::CallEffect;
 use super::slices::Slices;
-use super::{occurrences, preempt};
+use super::{interpreters, occurrences, preempt};
 use crate::abi::errno::ENOSYS;
 use crate::abi::{Result, Sysno};
 use crate::binfmt::watched_functions;
 use crate::host::declined::decline;
-use crate::monitor::{deadlocks, failures, goroutines, leaks, runtimes};
+use crate::monitor::{choices, deadlocks, failures, goroutines, leaks, runtimes};
 use crate::process::mappings::MAX_DIRTY;
 use crate::process::memory::VirtualMemory;
 use crate::process::{FollowUp, Thread};
@@ -59,6 +59,7 @@ async fn run(thread: &Thread) {
     let mut slices = Slices::new();
     slices.begin(thread);
     let watches_calls = world::with(|world| !world.listeners.watch.syscalls.is_empty());
+    let mut calls_beside_others = 0;
 
     while !task.has_exited() {
         // This wait registers no waker, because `SIGCONT` wakes all threads of the process.
@@ -96,8 +97,19 @@ async fn run(thread: &Thread) {
         }
 
         match trap {
-            Trap::Call => answer(thread, &memory, &mut slices, watches_calls).await,
-            Trap::Preempt => {}
+            Trap::Call => {
+                answer(thread, &memory, &mut slices, watches_calls).await;
+                if slices.preempts_at_sites && !task.has_exited() {
+                    interpreters::after_call(thread, &memory, &mut calls_beside_others);
+                }
+            }
+            Trap::Preempt => {
+                let space = memory.space().filter(|space| space.has_atomic_sites());
+                let site = space.and_then(|space| space.site_of_atomic(&thread.context()));
+                if let Some(site) = site {
+                    slices.hit_atomic(thread, &site);
+                }
+            }
             Trap::Breakpoint => hit_breakpoint(thread, &memory, &mut slices).await,
             Trap::FirstCall => {
                 let name = memory.space().and_then(|space| space.function_at(thread.context().instruction()));
@@ -172,7 +184,10 @@ fn resume(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices) -> Trap 
     let process = &thread.process;
     let space = memory.space().expect("a process ends after its threads");
     let mut context = thread.context();
-    let budget = thread.cpu.budget.get();
+    let mut budget = thread.cpu.budget.get();
+    if space.has_atomic_sites() {
+        budget = budget.min(slices.steps_until_site(thread));
+    }
     let clock = process.clocks.before_next_reading();
     let mut counters = Counters { budget, clock };
     let trap = context.resume(&space, &mut counters);
@@ -196,14 +211,20 @@ async fn hit_breakpoint(thread: &Thread, memory: &VirtualMemory, slices: &mut Sl
     match breakpoint.expect("the thread has stopped at a breakpoint") {
         Breakpoint::Synchronization { name, is_in_go_library } => {
             charge(slices);
-            slices.hit(thread, Site { name: &name, is_in_go_library });
+            slices.hit(thread, Site { name: &name, kind: kind_of_site(is_in_go_library) });
         }
         Breakpoint::Access(access) => {
             // The loader removes this breakpoint after some hits, and the hit that does so must be ignored.
             let counts = memory.space().is_some_and(|space| space.pass_access(instruction, &access));
             if counts {
                 charge(slices);
-                slices.hit(thread, Site { name: &access.name, is_in_go_library: false });
+                slices.hit(thread, Site { name: &access.name, kind: SiteKind::Own });
+            }
+        }
+        Breakpoint::Dispatch(access) => {
+            if memory.space().is_some_and(|space| space.pass_access(instruction, &access)) {
+                charge(slices);
+                interpreters::hit_dispatch(thread, memory, slices, &access.name);
             }
         }
         Breakpoint::SpinLoop => charge(slices),
@@ -217,13 +238,21 @@ async fn hit_breakpoint(thread: &Thread, memory: &VirtualMemory, slices: &mut Sl
     }
 }
 
+fn kind_of_site(is_in_library: bool) -> SiteKind {
+    if is_in_library { SiteKind::Library } else { SiteKind::Own }
+}
+
 /// Passes an event of a Go test executable to the monitor. Only the main process is checked for leaks and deadlocks,
 /// since a test executable in a child process is merely a helper of the test.
 fn report_test_event(thread: &Thread, event: TestEvent) {
     let process = &thread.process;
     let test = if process.is_main() { process.tree.test.as_ref() } else { None };
     match (event, test) {
-        (TestEvent::Failure, _) => goroutines::record(process),
+        (TestEvent::Schedule | TestEvent::Draw, _) => choices::before_go_function(thread, test, event),
+        (TestEvent::Failure, _) => {
+            goroutines::record(process);
+            test.and_then(|test| test.on_failure.get()).inspect(|on_failure| on_failure());
+        }
         (TestEvent::Start, Some(test)) => leaks::begin_tests(process, test),
         (TestEvent::Exit, Some(test)) => leaks::end_tests(thread, test),
         (TestEvent::Timeout, Some(_)) => deadlocks::check_at_timeout(process),
@@ -259,6 +288,10 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices, wa
         goroutines::record(&thread.process);
     }
 
+    if let Some(test) = &thread.process.tree.test {
+        choices::before_call(thread, test, call, args).await;
+    }
+
     let watched = if watches_calls { occurrences::watched_calls(thread, call, args) } else { Vec::new() };
     for seen in &watched {
         occurrences::announce(thread, Occurrence::SyscallEntry(seen), slices).await;
@@ -281,6 +314,9 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices, wa
     match thread.call.follow_up.take() {
         None => {}
         Some(FollowUp::Child(child)) => {
+            if child.process.id == thread.process.id {
+                interpreters::prepare_for_thread(thread, memory);
+            }
             start(&child);
             let process = child.process.clone();
             drop(child);
@@ -321,9 +357,9 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices, wa
     if next == AfterCall::Preempted {
         preempt::await_end(thread).await;
     }
-    if slices.counts_hits && is_site(call) {
-        let is_in_go_library = thread.process.exe().file.contents.is_go();
-        slices.hit(thread, Site { name: call.name(), is_in_go_library });
+    if slices.counts_hits && is_site(call) && !is_of_rust_runtime(memory, call) {
+        let kind = kind_of_site(thread.process.exe().file.contents.is_go());
+        slices.hit(thread, Site { name: call.name(), kind });
     }
 
     // Signals are delivered before the thread yields, so that no other takes the one that has interrupted this call.
@@ -345,6 +381,13 @@ fn is_site(call: Sysno) -> bool {
     let manages_signals = matches!(call, rt_sigaction | rt_sigprocmask | rt_sigreturn | sigaltstack | tgkill);
     let waits = matches!(call, futex | nanosleep | sched_yield | epoll_wait | epoll_pwait);
     !(manages_memory || manages_signals || waits || matches!(call, getpid | gettid | clock_gettime | gettimeofday))
+}
+
+/// Whether Rust's runtime makes a call to start a thread. A preemption there would only move the threads apart.
+fn is_of_rust_runtime(memory: &VirtualMemory, call: Sysno) -> bool {
+    use Sysno::*;
+    let starts_thread = matches!(call, clone3 | rseq | set_robust_list | sched_getaffinity | prctl);
+    starts_thread && memory.space().is_some_and(|space| space.has_atomic_sites())
 }
 
 /// How a thread goes on after a system call.

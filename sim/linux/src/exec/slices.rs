@@ -21,7 +21,8 @@ use std::time::Duration;
 
 use seedbed_core::api::time;
 use seedbed_core::base::Time;
-use seedbed_core::kernel::{CALL_STEPS, Preempted, Site, Slice};
+use seedbed_core::kernel::{CALL_STEPS, Preempted, Site, SiteKind, Slice};
+use seedbed_core::trace::digest::hash_bytes;
 use seedbed_core::world;
 
 use super::polling::{CallEffect, Probe, Verdict};
@@ -75,6 +76,11 @@ const LONGEST_PREEMPTION_NS: u64 = 10_000_000;
 /// thread that never blocks, a stall of a virtual second would take forty times as long.
 const MAX_WORK_IN_STALL: u64 = 50_000;
 
+/// For this many hits of its site, a thread stops both before and after a counted atomic. After later hits, more and
+/// more atomics pass unseen, up to the second number, so that a hot loop keeps most of its speed.
+const HITS_OF_COLD_SITE: u64 = 128;
+const MAX_SKIPPED_ATOMICS: u64 = 1024;
+
 /// What a thread has done since it last blocked in a system call.
 #[derive(Default)]
 struct Burst {
@@ -99,6 +105,8 @@ pub(super) struct Slices {
     pub preempts_at_sites: bool,
     /// Whether the hits of sites must be counted, because the run preempts or stalls threads there.
     pub counts_hits: bool,
+    /// The counted atomics that the thread may perform before the next one that is a hit of its site.
+    skipped_atomics: i64,
     /// Whether the thread has read a clock since its last other system call.
     pub has_read_clock: bool,
     /// How often the kernel had polled any task when this thread last ran. If that count changes during a system call,
@@ -122,24 +130,41 @@ impl Slices {
         Slices { preempts_at_sites, counts_hits, ..Slices::default() }
     }
 
-    /// Counts the hit of a site, and ends the slice if the thread is to be preempted there.
-    pub(super) fn hit(&mut self, thread: &Thread, site: Site<'_>) {
+    /// Counts the hit of a site. If the thread is to be preempted there, this ends its slice, and returns the length of
+    /// the preemption in nanoseconds.
+    pub(super) fn hit(&mut self, thread: &Thread, site: Site<'_>) -> Option<u64> {
         if thread.cpu.is_probed.get() || thread.task.has_exited() || is_alone(thread) {
-            return;
+            return None;
         }
-        let preempted = world::with(|world| {
+        let lasts = world::with(|world| {
             let node = &world.nodes[world.kernel.here().index()];
             let Preempted { lasts, is_stall } =
                 world.preemptions.hit(node.id, &node.name, thread.id, site, world.kernel.now)?;
             world.effects.threads_stalled += u64::from(is_stall);
             world.kernel.preempt_at_site();
             Some(lasts)
-        });
-        if let Some(lasts) = preempted {
-            self.preemption_ns = lasts;
-            thread.cpu.end_slice();
-            backtraces::record_preemption(thread, Time::from_nanos(lasts), Some(site.name));
+        })?;
+        self.preemption_ns = lasts;
+        thread.cpu.end_slice();
+        backtraces::record_preemption(thread, Time::from_nanos(lasts), Some(site.name));
+        Some(lasts)
+    }
+
+    /// The steps after which a thread with counted atomics must return to the simulator, so that these are sites.
+    pub(super) fn steps_until_site(&self, thread: &Thread) -> i64 {
+        if is_alone(thread) { i64::MAX } else { self.skipped_atomics + 1 }
+    }
+
+    /// Counts the hit of a counted atomic, and decides how many more may pass unseen.
+    pub(super) fn hit_atomic(&mut self, thread: &Thread, name: &str) {
+        self.hit(thread, Site { name, kind: SiteKind::Own });
+        let hits = world::with(|world| world.preemptions.hits_of(world.kernel.here(), name));
+        let most = (hits / HITS_OF_COLD_SITE).min(MAX_SKIPPED_ATOMICS);
+        if most == 0 && !thread.cpu.is_probed.get() {
+            thread.context().stop_after_atomic();
         }
+        // A fixed number would see only some of the operations of a loop. A draw would change with a reseeding.
+        self.skipped_atomics = (hash_bytes(&hits.to_le_bytes()) % (most + 1)) as i64;
     }
 
     /// Ends the slice of a thread that is known to poll, without a probe.

@@ -5,6 +5,7 @@
 //! | `backtraces` | where the threads of a program are, and what they are doing |
 //! | `failures` | how a program fails its node or the run |
 //! | `deadlocks` | the deadlocks of a process, and of a test |
+//! | `choices` | what the seed can vary in a test |
 //! | `leaks` | the goroutines that a test leaves blocked |
 //! | `goroutines` | the stacks of the goroutines of a Go program |
 //! | `panics` | how the panic of a Rust program is noticed |
@@ -14,6 +15,7 @@
 
 pub(crate) mod assertions;
 pub(crate) mod backtraces;
+pub(crate) mod choices;
 pub(crate) mod deadlocks;
 pub(crate) mod failures;
 pub(crate) mod goroutines;

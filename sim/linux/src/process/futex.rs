@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::rc::Rc;
 use std::task::Waker;
 
@@ -39,6 +40,8 @@ pub(crate) struct Waiter {
     pub process: i32,
     pub thread: i32,
     pub has_timeout: bool,
+    /// Whether its timeout has been [brought forward](Waiters::expire).
+    pub has_expired: bool,
     pub waker: Waker,
 }
 
@@ -107,6 +110,20 @@ impl Waiters {
         count
     }
 
+    /// Lets the timeouts of a process's waits for the futexes at these addresses expire now.
+    pub(crate) fn expire(&self, process: i32, addresses: &Range<usize>) {
+        for waiter in self.0.borrow_mut().iter_mut().filter(|it| it.process == process && it.has_timeout) {
+            if matches!(waiter.key, Key::Private(_, address) if addresses.contains(&address)) {
+                waiter.has_expired = true;
+                waiter.waker.wake_by_ref();
+            }
+        }
+    }
+
+    pub(crate) fn has_expired(&self, thread: &Thread) -> bool {
+        self.0.borrow().iter().any(|waiter| waiter.has_expired && waiter.thread == thread.id)
+    }
+
     /// Lets up to `most` of the waiters for a futex wait for another one, and returns their number.
     pub(crate) fn requeue(&self, from: Key, to: Key, most: u32) -> usize {
         let mut count = 0;
@@ -119,13 +136,17 @@ impl Waiters {
 }
 
 impl Process {
-    /// Whether nothing can ever wake any of its threads.
-    pub(crate) fn is_deadlocked(&self) -> bool {
+    /// The number of its threads that wait for another of them, without a timeout.
+    pub(crate) fn blocked_threads(&self) -> usize {
         let is_stuck = |waiter: &&Waiter| {
             waiter.process == self.id && !waiter.has_timeout && matches!(waiter.key, Key::Private(..))
         };
-        let stuck_threads = self.futexes.0.borrow().iter().filter(is_stuck).count();
-        if stuck_threads != self.thread_count() {
+        self.futexes.0.borrow().iter().filter(is_stuck).count()
+    }
+
+    /// Whether nothing can ever wake any of its threads.
+    pub(crate) fn is_deadlocked(&self) -> bool {
+        if self.blocked_threads() != self.thread_count() {
             return false;
         }
 

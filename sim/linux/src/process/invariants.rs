@@ -201,7 +201,15 @@ mod tests {
     fn a_stale_waiter_is_not_reported_as_a_deadlock() {
         let error = error_of("exec cat", |thread| {
             let (key, waker) = (thread.private_futex(Ptr::NULL), thread.task.waker.borrow().clone());
-            let waiter = Waiter { key, bits: ANY_BITS, process: 100, thread: 100, has_timeout: false, waker };
+            let waiter = Waiter {
+                key,
+                bits: ANY_BITS,
+                process: 100,
+                thread: 100,
+                has_timeout: false,
+                has_expired: false,
+                waker,
+            };
             thread.process.futexes.add(waiter);
             deadlocks::check(&thread.process);
         });

@@ -1,7 +1,9 @@
 //! What is known about a program that is a test. The monitor uses it to find deadlocks and leaked goroutines.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeSet;
+
+use seedbed_core::api::sync::oneshot;
 
 /// The state of the test in the main process of a program.
 #[derive(Default)]
@@ -16,6 +18,12 @@ pub(crate) struct TestState {
     pub next_check: Cell<Moment>,
     /// The period in which the test has shown no sign of progress so far.
     pub standstill: RefCell<Option<Standstill>>,
+    /// Called whenever a Go test is marked as failed.
+    pub on_failure: OnceCell<Box<dyn Fn()>>,
+    /// Whether Rust's test framework has started the thread of a test.
+    pub has_thread_of_test: Cell<bool>,
+    /// If the test is to be held before its first choice of a schedule, it sends here what releases it when dropped.
+    pub hold: Cell<Option<oneshot::Sender<oneshot::Sender<()>>>>,
 }
 
 /// A moment of a run.

@@ -20,6 +20,9 @@ use super::tool::output;
 
 const PASS: [&str; 2] = ["-Cpasses=function(tsan)", "-Cllvm-args=-tsan-instrument-func-entry-exit=0"];
 
+/// The simulator names the site of an atomic operation after a caller, which it finds by these.
+const NAMES: &str = "-Cforce-frame-pointers=yes -Cstrip=none";
+
 /// If a build has an explicit target, Cargo passes `--target` to rustc for everything except build scripts and
 /// procedural macros. The wrapper relies on that to leave those two uninstrumented.
 const TARGET: &str = "x86_64-unknown-linux-gnu";
@@ -46,7 +49,8 @@ impl Workspace {
 
         // `${0%/*}` is the directory of the script itself.
         let wrapper = format!(
-            "#!/bin/sh\ncase \" $* \" in *' --target '*) exec \"$@\" '{}' -Clink-arg=\"${{0%/*}}/atomics.o\";; esac\n\
+            "#!/bin/sh\n\
+             case \" $* \" in *' --target '*) exec \"$@\" '{}' {NAMES} -Clink-arg=\"${{0%/*}}/atomics.o\";; esac\n\
              exec \"$@\"\n",
             PASS.join("' '")
         );

@@ -1,12 +1,15 @@
 //! Starting a program on a node.
 
-use std::future::pending;
+use std::future::{pending, poll_fn};
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::rc::Rc;
+use std::task::Poll;
 use std::time::Duration;
 
 use libc::{SIGKILL, SIGTERM};
 use loader::LoadError;
+use seedbed_core::api::sync::oneshot;
 use seedbed_core::api::{event, node, time};
 use seedbed_core::base::failure::ProgramFailure;
 use seedbed_core::base::{Failure, FailureKind};
@@ -400,6 +403,30 @@ impl Child {
     /// goroutines end, or if they keep running.
     pub fn leak(&self) -> Option<String> {
         self.0.as_ref()?.tree.test.as_ref()?.leak.borrow().clone()
+    }
+
+    /// Calls `watcher` whenever a [Go test](Program::as_test) is marked as failed, which follows the output of its
+    /// message.
+    #[doc(hidden)]
+    pub fn watch_failures(&mut self, watcher: impl Fn() + 'static) {
+        if let Some(test) = self.0.as_ref().and_then(|process| process.tree.test.as_ref()) {
+            _ = test.on_failure.set(Box::new(watcher));
+        }
+    }
+
+    /// Waits until a [test](Program::as_test) is about to make the first call after which its schedule can vary, or has
+    /// terminated. The calling thread of the test is held until the result is dropped.
+    #[doc(hidden)]
+    pub async fn hold_before_schedule(&mut self) -> Option<oneshot::Sender<()>> {
+        let process = self.process().await;
+        let (holder, held) = oneshot::channel();
+        process.tree.test.as_ref()?.hold.set(Some(holder));
+        let (mut held, mut ended) = (pin!(held), pin!(process.ended()));
+        poll_fn(|cx| match held.as_mut().poll(cx) {
+            Poll::Ready(release) => Poll::Ready(release.ok()),
+            Poll::Pending => ended.as_mut().poll(cx).map(|_| None),
+        })
+        .await
     }
 
     /// Returns whether it was the main thread that called `exit`. Returns `None` if no thread did, or if the thread

@@ -2,6 +2,8 @@
 //!
 //! The handlers decode the operations. The queue of waiters is in [`crate::process::futex`].
 
+use std::time::Duration;
+
 use libc::{FUTEX_CLOCK_REALTIME, FUTEX_OWNER_DIED, FUTEX_PRIVATE_FLAG, FUTEX_TID_MASK, FUTEX_WAITERS};
 
 use crate::abi::errno::*;
@@ -54,7 +56,7 @@ pub(super) async fn futex(thread: &Thread, word: Ptr<u32>, operation: i32, opera
         libc::FUTEX_WAIT_BITSET => {
             let deadline = read_deadline(clock)?;
             require(thread.read(word)? == value, EAGAIN)?;
-            wait(thread, key, last, deadline).await
+            wait(thread, key, last, deadline.map(|deadline| with_slack(thread, deadline))).await
         }
         libc::FUTEX_WAKE => Ok(futexes.wake(key, at_least_one(value), ANY_BITS)),
         libc::FUTEX_WAKE_BITSET => Ok(futexes.wake(key, at_least_one(value), last)),
@@ -90,12 +92,21 @@ pub(super) async fn futex(thread: &Thread, word: Ptr<u32>, operation: i32, opera
     }
 }
 
+/// Extends a wait that is shorter than the timer slack, as Linux does. An interpreter with a short switch interval
+/// would otherwise wake a million times in each second for which the holder of its lock is preempted.
+fn with_slack(thread: &Thread, deadline: Deadline) -> Deadline {
+    let slack = super::time::timer_slack(thread);
+    let is_short = (Duration::from_nanos(1)..slack).contains(&deadline.remaining());
+    if is_short { Deadline { at: deadline.at + slack, ..deadline } } else { deadline }
+}
+
 /// Sleeps until the futex is woken, the deadline passes, or a signal arrives.
 async fn wait(thread: &Thread, key: Key, bits: u32, deadline: Option<Deadline>) -> Result {
     let process = &thread.process;
     let has_timeout = deadline.is_some();
     let waker = thread.task.waker.borrow().clone();
-    process.futexes.add(Waiter { key, bits, process: process.id, thread: thread.id, has_timeout, waker });
+    let waiter = Waiter { key, bits, process: process.id, thread: thread.id, has_timeout, has_expired: false, waker };
+    process.futexes.add(waiter);
     if !has_timeout {
         deadlocks::check(process);
     }
@@ -103,7 +114,10 @@ async fn wait(thread: &Thread, key: Key, bits: u32, deadline: Option<Deadline>) 
     // A wake-up removes the waiter from the queue. After a timeout or a signal it has to leave by itself.
     let mut attempt = |_: &_| {
         thread.note_awaited(Awaited::Futex);
-        if process.futexes.is_waiting(thread) { None } else { Some(Ok(0)) }
+        if !process.futexes.is_waiting(thread) {
+            return Some(Ok(0));
+        }
+        process.futexes.has_expired(thread).then_some(Err(ETIMEDOUT))
     };
     let result = thread.wait(deadline, &mut attempt).await;
     if result != Ok(Some(0)) {

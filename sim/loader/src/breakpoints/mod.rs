@@ -28,6 +28,11 @@ pub enum Breakpoint {
     },
     /// It is a plain load or store: see [`AddressSpace::pass_access`](crate::AddressSpace::pass_access).
     Access(Rc<Access>),
+    /// An interpreter jumps to its next bytecode. The breakpoint is off until [`AddressSpace::arm_dispatches`], and
+    /// then lasts as long as that of an access.
+    ///
+    /// [`AddressSpace::arm_dispatches`]: crate::AddressSpace::arm_dispatches
+    Dispatch(Rc<Access>),
     /// It is part of a loop that would otherwise never return to the simulator.
     SpinLoop,
     /// Reaching it marks an event in a Go test executable.
@@ -36,17 +41,21 @@ pub enum Breakpoint {
     Function(Vec<Rc<str>>),
 }
 
-/// The breakpoint of a plain load or store. A process shares it with its forks.
+/// The breakpoint of a plain load or store, or of a dispatch. A process shares it with its forks.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Access {
     /// The name of the instruction.
     pub name: String,
     pub(crate) hits: Cell<u32>,
-    /// The byte that the breakpoint replaces.
-    pub(crate) first_byte: u8,
 }
 
-/// Chooses among the plain loads and stores of an executable.
+impl Access {
+    pub(crate) fn new(name: String) -> Rc<Access> {
+        Rc::new(Access { name, hits: Cell::new(0) })
+    }
+}
+
+/// Chooses among the plain loads and stores of an executable, and among the dispatches of interpreters.
 pub struct AccessFilter {
     /// Whether an instruction gets a breakpoint, given its link-time address and the total number of loads and stores.
     pub is_chosen: Box<dyn Fn(u64, usize) -> bool>,
@@ -62,7 +71,7 @@ pub type SiteFilter = Box<dyn Fn(&str) -> bool>;
 pub struct Selection {
     /// Chooses among the instructions at which threads synchronize. Without it, they are not searched for.
     pub synchronization: Option<SiteFilter>,
-    /// Chooses among the plain loads and stores of the executable. Without it, they are not searched for.
+    /// Chooses among the plain loads and stores, and the dispatches. Without it, they are not searched for.
     pub accesses: Option<AccessFilter>,
     /// The names of instructions in spin loops.
     pub spin_loops: Vec<String>,
@@ -77,6 +86,8 @@ pub(crate) struct Breakpoints {
     pub by_address: BTreeMap<usize, Installed>,
     /// Maps the address of each displaced copy to that of its instruction.
     pub by_copy: BTreeMap<usize, usize>,
+    /// Whether any of them is a [`Breakpoint::Dispatch`].
+    pub has_dispatches: bool,
     /// The mappings that hold the copies.
     pub mappings: Vec<Range<usize>>,
     /// The start of the mapping that holds the copies for the entries of functions. It is hidden from the program.
@@ -91,6 +102,8 @@ pub(crate) struct Installed {
     pub breakpoint: Breakpoint,
     /// The address of the displaced copy of its instruction, at which a thread continues.
     pub copy: usize,
+    /// The byte that it replaces.
+    pub first_byte: u8,
 }
 
 /// The breakpoints in one executable that announce first calls.

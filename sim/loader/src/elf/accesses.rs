@@ -2,6 +2,9 @@
 //!
 //! On x86-64, an atomic load or a release store is an ordinary `mov`, so a race may lie between two of these even in a
 //! program without data races. A large program has hundreds of thousands, so their names are made only on request.
+//!
+//! An interpreter has no such code of its own, but switches threads between any two bytecodes. So the jumps with which
+//! it dispatches them are candidates too.
 
 use iced_x86::{Instruction, Mnemonic, OpKind, Register};
 use object::LittleEndian as Le;
@@ -12,6 +15,13 @@ use super::functions::{Function, demangled};
 use super::go::FunctionTable;
 use super::sites::is_atomic;
 use super::{Elf, MappedFile};
+
+/// A function with this many indirect jumps is the loop of an interpreter with threaded code, which has such a jump at
+/// the end of each opcode. Those of CPython and Ruby have more than a hundred.
+const MIN_DISPATCHES: usize = 48;
+
+/// No such function is shorter, in bytes. The limit saves decoding nearly all others.
+const MIN_INTERPRETER_LEN: u64 = 8 << 10;
 
 /// The accesses of one function.
 #[derive(Debug)]
@@ -51,6 +61,25 @@ impl Accesses {
             Some(FunctionAccesses { name: demangled(function.symbol?), start: function.addresses.start, addresses })
         };
         Accesses(file.functions().into_iter().filter(is_own).filter_map(of_function).collect())
+    }
+
+    /// Finds the indirect jumps of the interpreters in an executable or a library. That needs no symbols.
+    pub(super) fn dispatches_of(file: &MappedFile) -> Accesses {
+        let is_long = |it: &Function<'_>| !it.is_go && it.addresses.end - it.addresses.start >= MIN_INTERPRETER_LEN;
+        let of_function = |function: Function<'_>| {
+            // An interpreter takes the addresses of its own labels, so it need not be `pure_code`.
+            let code = Vec::from_iter(function.instructions());
+            let is_dispatch =
+                |it: &&Instruction| it.mnemonic() == Mnemonic::Jmp && it.op0_kind() != OpKind::NearBranch64;
+            let addresses = Vec::from_iter(code.iter().filter(is_dispatch).map(Instruction::ip));
+            let (name, start) = match function.symbol {
+                Some(symbol) => (demangled(symbol), function.addresses.start),
+                None => (file.path().file_name()?.display().to_string(), 0),
+            };
+            let is_interpreter = addresses.len() >= MIN_DISPATCHES && code.last()?.next_ip() == function.addresses.end;
+            is_interpreter.then_some(FunctionAccesses { name, start, addresses })
+        };
+        Accesses(file.functions().into_iter().filter(is_long).filter_map(of_function).collect())
     }
 
     /// The number of accesses in all functions.

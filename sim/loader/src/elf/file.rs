@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Write};
+use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -10,7 +11,7 @@ use std::sync::{Mutex, OnceLock};
 
 use object::LittleEndian as Le;
 use object::elf::{EM_X86_64, ET_DYN, ET_EXEC, FileHeader64, PT_LOAD, ProgramHeader64, SHT_DYNSYM};
-use object::read::elf::{FileHeader, ProgramHeader, SectionTable};
+use object::read::elf::{FileHeader, ProgramHeader, SectionTable, Sym};
 
 use super::Frame;
 use super::accesses::Accesses;
@@ -43,7 +44,11 @@ pub struct MappedFile {
     pub(crate) entries: Mutex<BTreeMap<String, Vec<Entry>>>,
     go_sites: OnceLock<Option<Sites>>,
     synchronization_sites: OnceLock<Vec<Site>>,
+    counts_atomics: OnceLock<bool>,
+    callers_of_atomics: OnceLock<Vec<(Range<u64>, String)>>,
     accesses: OnceLock<Accesses>,
+    dispatches: OnceLock<Accesses>,
+    python_runtime: OnceLock<Option<Range<u64>>>,
     emulated: OnceLock<Vec<Emulated>>,
     sanitizer: OnceLock<Option<Sanitizer>>,
 }
@@ -138,7 +143,11 @@ impl MappedFile {
             entries: Mutex::default(),
             go_sites: OnceLock::new(),
             synchronization_sites: OnceLock::new(),
+            counts_atomics: OnceLock::new(),
+            callers_of_atomics: OnceLock::new(),
             accesses: OnceLock::new(),
+            dispatches: OnceLock::new(),
+            python_runtime: OnceLock::new(),
             emulated: OnceLock::new(),
             sanitizer: OnceLock::new(),
         };
@@ -165,6 +174,33 @@ impl MappedFile {
     /// The plain loads and stores of its own code. The first call decodes that code.
     pub(crate) fn accesses(&self) -> &Accesses {
         self.accesses.get_or_init(|| Accesses::of(self))
+    }
+
+    /// The jumps with which its interpreters, if it has any, go on to the next bytecode.
+    pub(crate) fn dispatches(&self) -> &Accesses {
+        self.dispatches.get_or_init(|| Accesses::dispatches_of(self))
+    }
+
+    /// The link-time addresses of the global state of CPython, if it has that interpreter.
+    pub(crate) fn python_runtime(&self) -> Option<Range<u64>> {
+        let find = || {
+            let table = self.sections()?.symbols(Le, self.bytes(), SHT_DYNSYM).ok()?;
+            let symbol = table.iter().find(|it| table.symbol_name(Le, it).is_ok_and(|name| name == b"_PyRuntime"))?;
+            Some(symbol.st_value(Le)..symbol.st_value(Le).checked_add(symbol.st_size(Le))?)
+        };
+        self.python_runtime.get_or_init(find).clone()
+    }
+
+    /// Whether it was built with counted atomics.
+    pub(crate) fn counts_atomics(&self) -> bool {
+        *self.counts_atomics.get_or_init(|| sites::counts_atomics(self))
+    }
+
+    /// The name of the site of a counted atomic, if the call that returns to this address is to give it that name.
+    pub(crate) fn site_of_call(&self, address: u64) -> Option<String> {
+        let callers = self.callers_of_atomics.get_or_init(|| sites::callers_of_atomics(self));
+        let (range, function) = callers.get(callers.partition_point(|(range, _)| range.end < address))?;
+        (range.start < address).then(|| format!("{function}+{:#x}", address - range.start))
     }
 
     /// Whether it is a Go executable of a known release.

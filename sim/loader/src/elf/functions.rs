@@ -117,7 +117,7 @@ impl MappedFile {
     }
 
     /// The first symbol at each address.
-    fn symbols(&self) -> BTreeMap<u64, &[u8]> {
+    pub(super) fn symbols(&self) -> BTreeMap<u64, &[u8]> {
         let sections = self.sections().unwrap_or_default();
         let mut names = BTreeMap::new();
         for table in [SHT_SYMTAB, SHT_DYNSYM].into_iter().flat_map(|kind| sections.symbols(Le, self.bytes(), kind)) {

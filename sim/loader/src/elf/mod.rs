@@ -9,7 +9,7 @@
 //! | `functions` | the functions of a file, and their instructions |
 //! | `names` | the one name that stands for all spellings of a function |
 //! | `sites` | the instructions at which threads synchronize |
-//! | `accesses` | the plain loads and stores of a program's own code |
+//! | `accesses` | the plain loads and stores of a program's own code, and the dispatches of interpreters |
 //! | `emulated` | the instructions that the simulator emulates |
 //! | `sanitizer` | the sanitizer with which an executable was built |
 //! | `debug` | the function and the source line of an address |
@@ -25,6 +25,7 @@ pub(crate) mod names;
 mod sanitizer;
 pub(crate) mod sites;
 
+pub(crate) use accesses::Accesses;
 pub use debug::Frame;
 pub(crate) use debug::{DebugContext, Object, UnwindTables, debug_information};
 pub(crate) use file::Elf;

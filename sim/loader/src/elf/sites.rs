@@ -1,8 +1,11 @@
 //! The instructions of a file at which threads synchronize, and at which a preemption can therefore reveal a race.
 
+use std::ops::Range;
+
 use iced_x86::{Instruction, Mnemonic, OpKind};
 
 use super::MappedFile;
+use super::functions::demangled;
 use super::go::{CHECKSUMMED, FunctionTable};
 
 /// The packages of Go whose own atomic operations are left out. Those of the runtime are far more frequent than a
@@ -20,6 +23,13 @@ const GO_OPERATIONS: [&str; 8] = [
     "runtime.selectnbsend",
     "runtime.selectnbrecv",
 ];
+
+/// The prefix of the functions in `guest/atomics.rs`.
+const COUNTED_ATOMICS: &str = "__tsan_atomic";
+
+/// The beginnings of the names of the Rust functions that perform atomic operations only for their callers: those of
+/// the standard library, of libtest, and of `guest/atomics.rs`.
+const RUST_WRAPPERS: [&str; 6] = ["core::", "std::", "alloc::", "test::", "atomics::", COUNTED_ATOMICS];
 
 /// An instruction at which a breakpoint can be set.
 #[derive(Debug)]
@@ -48,9 +58,14 @@ pub(crate) fn synchronizing(file: &MappedFile) -> Vec<Site> {
         |it: &Instruction| it.mnemonic() == Mnemonic::Call && operations.contains(&it.near_branch_target());
 
     let own = FunctionTable::of(file).map(|table| table.own_functions());
+    let is_rust = file.counts_atomics();
     let mut sites = Vec::new();
     for function in &functions {
-        if function.is_go && function.symbol.is_some_and(is_omitted) {
+        // Like Go's runtime, Rust's has far more atomic operations than a small test. A preemption at one of them
+        // only moves the threads apart.
+        let is_of_runtime =
+            |name| if function.is_go { is_omitted(name) } else { is_rust && is_wrapper(&demangled(name)) };
+        if function.symbol.is_some_and(is_of_runtime) {
             continue;
         }
         let Some(code) = function.pure_code() else { continue };
@@ -61,6 +76,23 @@ pub(crate) fn synchronizing(file: &MappedFile) -> Vec<Site> {
         }
     }
     sites
+}
+
+/// The functions after which a counted atomic can be named, with their addresses and in that order. These are all but
+/// those of Rust's standard library, through which every atomic operation and every lock of a program passes.
+pub(crate) fn callers_of_atomics(file: &MappedFile) -> Vec<(Range<u64>, String)> {
+    let named = file.functions().into_iter().filter_map(|it| Some((it.addresses, demangled(it.symbol?))));
+    named.filter(|(_, name)| !is_wrapper(name)).collect()
+}
+
+fn is_wrapper(function: &str) -> bool {
+    // The name of a trait method begins with `<`.
+    RUST_WRAPPERS.iter().any(|start| function.trim_start_matches('<').starts_with(start))
+}
+
+/// Whether an executable was built with counted atomics.
+pub(crate) fn counts_atomics(file: &MappedFile) -> bool {
+    file.sanitizer().is_none() && file.symbols().values().any(|name| name.starts_with(COUNTED_ATOMICS.as_bytes()))
 }
 
 /// The addresses of the instructions with these names. A name that points into the middle of an instruction has none.

@@ -5,7 +5,6 @@
 //! The thread continues in a copy of the instruction, as with the displaced stepping of gdb and of Linux's uprobes. The
 //! code is therefore written only once, and processes can share it.
 
-use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
@@ -15,7 +14,7 @@ use libc::{PROT_EXEC, PROT_READ};
 use super::displaced::{COPY_SIZE, Original};
 use crate::base::HLT;
 use crate::breakpoints::{Access, AccessFilter, Breakpoint, Breakpoints, Installed, Selection};
-use crate::elf::sites;
+use crate::elf::{Accesses, sites};
 use crate::space::{AddressSpace, MapRequest, Source};
 
 /// The hits after which the breakpoint of a load or a store is removed. A loop that computes would otherwise take a
@@ -39,10 +38,18 @@ impl AddressSpace {
 
         // An instruction has only one breakpoint, so each kind replaces the earlier ones. In particular, a spin loop
         // needs a permanent breakpoint, and that of an access is removed after some hits.
+        if let Some(filter) = &selection.accesses {
+            wanted.extend(select(text.file.dispatches(), filter, Breakpoint::Dispatch));
+        }
         for address in sites::named(&text.file, &selection.spin_loops) {
             wanted.insert(address, Breakpoint::SpinLoop);
         }
-        if let Some(is_chosen) = &selection.synchronization {
+        // For Rust, the C library is a part of the runtime, which allocates memory and starts threads.
+        let is_c_library =
+            text.file.path().file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"libc.so"));
+        if let Some(is_chosen) = &selection.synchronization
+            && !(is_c_library && self.has_atomic_sites())
+        {
             for site in text.file.synchronization_sites().iter().filter(|site| is_chosen(&site.name)) {
                 let name = Rc::from(&*site.name);
                 let is_in_go_library = site.is_in_go_library;
@@ -69,7 +76,8 @@ impl AddressSpace {
     /// stores, and those of first calls. Libraries do not: they have little of interest, and every short-lived process
     /// would pay for setting them.
     pub(crate) fn set_breakpoints_in_executable(&mut self, selection: &Selection) -> Result<(), i32> {
-        let accesses = selection.accesses.as_ref().and_then(|filter| self.selected_accesses(filter));
+        let filtered = self.texts.last().zip(selection.accesses.as_ref());
+        let accesses = filtered.map(|(text, filter)| select(text.file.accesses(), filter, Breakpoint::Access));
         self.add_selected_breakpoints(selection, accesses.unwrap_or_default())?;
         match (self.texts.len().checked_sub(1), &selection.functions) {
             (Some(index), Some(functions)) => self.set_first_call_breakpoints(index, &functions.first_calls),
@@ -77,30 +85,61 @@ impl AddressSpace {
         }
     }
 
-    /// The breakpoints for the loads and stores that a filter chooses in the code that was mapped last.
-    fn selected_accesses(&self, filter: &AccessFilter) -> Option<BTreeMap<u64, Breakpoint>> {
-        let text = self.texts.last()?;
-        let all = text.file.accesses();
-        let count = all.len();
-        let breakpoint = |(address, name)| {
-            let first_byte = Original::at(self, text.loaded_address(address)?)?.first_byte();
-            Some((address, Breakpoint::Access(Rc::new(Access { name, hits: Cell::new(0), first_byte }))))
-        };
-        let selected = all.select(|address| (filter.is_chosen)(address, count), &filter.named);
-        Some(selected.into_iter().filter_map(breakpoint).collect())
+    /// Whether any breakpoint is a [`Breakpoint::Dispatch`].
+    pub fn has_dispatches(&self) -> bool {
+        self.texts.iter().any(|text| text.breakpoints.has_dispatches)
     }
 
-    /// Counts a hit of the breakpoint of a load or a store, and returns whether the hit is to take effect.
+    /// The addresses of the global state of CPython, which holds its lock, if a dispatch is in that interpreter.
+    pub fn python_runtime(&self, dispatch: usize) -> Option<Range<usize>> {
+        let (file, linked) = self.locate(dispatch)?;
+        let loaded = |address: u64| dispatch.wrapping_add(address.wrapping_sub(linked) as usize);
+        file.python_runtime().map(|runtime| loaded(runtime.start)..loaded(runtime.end))
+    }
+
+    /// Switches the breakpoints of all dispatches on, each with its full number of hits.
+    ///
+    /// An interpreter runs millions of bytecodes before it starts a thread, and would use up these hits long before
+    /// they matter. So the caller does this when a thread is started, and now and then afterwards.
+    pub fn arm_dispatches(&mut self) -> Result<(), i32> {
+        for index in 0..self.texts.len() {
+            if !self.texts[index].breakpoints.has_dispatches {
+                continue;
+            }
+            // Forks keep the old table with its counts, as they keep the old code.
+            let table = &mut Rc::make_mut(&mut self.texts[index].breakpoints).by_address;
+            let mut addresses = Vec::new();
+            for (address, installed) in table {
+                if let Breakpoint::Dispatch(access) = &mut installed.breakpoint {
+                    *access = Access::new(access.name.clone());
+                    addresses.push(*address);
+                }
+            }
+            if let Some(&first) = addresses.first() {
+                self.write_hlt(first, addresses)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Counts a hit of the breakpoint of a load, a store or a dispatch, and returns whether the hit is to take effect.
     ///
     /// Once the limit of hits is reached, this removes the breakpoint and returns false. The caller must ignore such a
     /// hit: whether a fork has one too depends on whether it still shares the page, which must not affect the run.
     pub fn pass_access(&self, address: usize, access: &Access) -> bool {
         if access.hits.get() == MAX_ACCESS_HITS {
-            self.restore_byte(address, access.first_byte);
+            self.disarm(address);
             return false;
         }
         access.hits.update(|hits| hits + 1);
         true
+    }
+
+    /// Switches a breakpoint off, here and in the forks that share its page.
+    pub fn disarm(&self, address: usize) {
+        if let Some(installed) = self.find_breakpoint(address) {
+            self.restore_byte(address, installed.first_byte);
+        }
     }
 
     /// Sets a breakpoint at the instruction of a [`Trap::Spin`](crate::Trap::Spin). Returns false if that is
@@ -131,23 +170,26 @@ impl AddressSpace {
         // Forks may share the table, so a clone of it is changed.
         let mut breakpoints = Breakpoints::clone(&self.texts[text].breakpoints);
         let mut code = Vec::new();
+        let mut armed = Vec::new();
         for (address, breakpoint) in wanted {
             let copy = copies.start + code.len();
-            let Some(displaced) = Original::at(self, address).and_then(|it| it.displaced(copy)) else {
-                continue;
-            };
+            let Some(original) = Original::at(self, address) else { continue };
+            let Some(displaced) = original.displaced(copy) else { continue };
             code.extend(displaced);
             code.resize(code.len().next_multiple_of(COPY_SIZE), HLT);
-            breakpoints.by_address.insert(address, Installed { breakpoint, copy });
+            match breakpoint {
+                Breakpoint::Dispatch(_) => breakpoints.has_dispatches = true,
+                _ => armed.push(address),
+            }
+            breakpoints.by_address.insert(address, Installed { breakpoint, copy, first_byte: original.first_byte() });
             breakpoints.by_copy.insert(copy, address);
         }
 
         self.mmap(MapRequest::fixed(copies.clone(), PROT_READ | PROT_EXEC), Source::Zeros)?;
         self.with_writable(copies.start, |memory| memory.write_bytes(copies.start, &code))?;
-        breakpoints.mappings.push(copies.clone());
+        breakpoints.mappings.push(copies);
 
-        let new_addresses = breakpoints.by_copy.range(copies).map(|(_, address)| *address);
-        self.write_hlt(first, new_addresses)?;
+        self.write_hlt(first, armed)?;
         self.texts[text].breakpoints = Rc::new(breakpoints);
         Ok(())
     }
@@ -170,4 +212,11 @@ impl AddressSpace {
     pub(crate) fn original_of(&self, copy: usize) -> Option<usize> {
         self.texts.iter().find_map(|text| text.breakpoints.by_copy.get(&copy).copied())
     }
+}
+
+/// The breakpoints of one kind for the instructions that a filter chooses, by their link-time addresses.
+fn select(all: &Accesses, filter: &AccessFilter, kind: fn(Rc<Access>) -> Breakpoint) -> BTreeMap<u64, Breakpoint> {
+    let count = all.len();
+    let selected = all.select(|address| (filter.is_chosen)(address, count), &filter.named);
+    selected.into_iter().map(|(address, name)| (address, kind(Access::new(name)))).collect()
 }

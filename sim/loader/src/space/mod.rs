@@ -60,6 +60,8 @@ pub(crate) struct Layout {
     /// A mapping with `PROT_NONE` is placed elsewhere if its hint is a common address below this one. It is 0 unless
     /// the program is known to work without these addresses.
     pub ignores_hints_below: usize,
+    /// See [`AddressSpace::has_atomic_sites`].
+    pub has_atomic_sites: bool,
 }
 
 /// The memory of one process. Dropping it unmaps all of it, and runs none of its code.

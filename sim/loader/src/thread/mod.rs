@@ -207,6 +207,11 @@ impl Context {
         self.registers.general[RAX] = result as usize;
     }
 
+    /// Lets a thread that has stopped before a counted atomic stop after it too, with another [`Trap::Preempt`].
+    pub fn stop_after_atomic(&mut self) {
+        self.set_result(0);
+    }
+
     /// Lets the thread make its system call again, in place of a result.
     pub fn restart_call(&mut self) {
         /// The length of `syscall`. The preloaded library has that instruction before the return address of the gate.

@@ -30,18 +30,35 @@ pub enum TestEvent {
     Timeout,
     /// A goroutine has called `os.Exit`.
     Exit,
+    /// A goroutine is being started, or is about to wait for a timer.
+    Schedule,
+    /// The runtime's generator of random numbers is about to decide something, without a system call.
+    Draw,
 }
 
 /// A function that only a test executable has.
 const TEST_FAIL: &str = "testing.(*common).Fail";
 
 /// The function that begins at each of these moments.
-const TEST_EVENTS: [(&str, TestEvent); 4] = [
+const TEST_EVENTS: [(&str, TestEvent); 12] = [
     (TEST_FAIL, TestEvent::Failure),
     ("testing.(*M).Run", TestEvent::Start),
     ("testing.(*M).startAlarm.func1", TestEvent::Timeout),
     ("os.Exit", TestEvent::Exit),
+    ("runtime.newproc", TestEvent::Schedule),
+    // The framework starts the goroutines of parallel subtests, and the runtime that of finalizers.
+    ("testing.(*T).Parallel", TestEvent::Schedule),
+    ("runtime.GC", TestEvent::Schedule),
+    ("time.Sleep", TestEvent::Schedule),
+    ("time.AfterFunc", TestEvent::Schedule),
+    ("time.NewTimer", TestEvent::Schedule),
+    ("time.NewTicker", TestEvent::Schedule),
+    ("runtime.selectgo", TestEvent::Draw),
 ];
+
+/// The prefixes of the further functions that begin with a [`TestEvent::Draw`]. The first three iterate over a map.
+const DRAWING: [&str; 5] =
+    ["runtime.mapiterinit", "runtime.mapIterStart", "reflect.mapIterStart", "math/rand", "hash/maphash."];
 
 /// The function through which Go calls its race detector.
 const RACE_DETECTOR: &str = "runtime.racecall";
@@ -100,6 +117,9 @@ impl Sites {
         let mut counted_names = Vec::from(WAITING);
         if has_tests {
             test_events.extend(TEST_EVENTS.into_iter().filter_map(|(name, event)| Some((entry(name)?, event))));
+            let drawing =
+                table.functions().filter(|it| DRAWING.iter().any(|name| it.name.starts_with(name.as_bytes())));
+            test_events.extend(drawing.map(|function| (function.addresses.start, TestEvent::Draw)));
             // Only a test needs this. A server works only as fast as its simulated clients ask.
             counted_names.push(ALLOCATING);
         }

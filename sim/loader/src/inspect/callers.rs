@@ -1,0 +1,47 @@
+//! The callers of the function in which a thread has stopped, found far more cheaply than by a backtrace.
+
+use crate::arch::registers::RBP;
+use crate::elf::go::FunctionTable;
+use crate::space::AddressSpace;
+use crate::thread::Context;
+
+/// The most frames of Rust's standard library that may lie between a counted atomic and its caller.
+const MAX_WRAPPERS: usize = 32;
+
+impl AddressSpace {
+    /// Whether the program was built with counted atomics, and the run preempts threads at sites.
+    #[inline]
+    pub fn has_atomic_sites(&self) -> bool {
+        self.layout.has_atomic_sites
+    }
+
+    /// The name of the site at which a thread has stopped with [`Trap::Preempt`](crate::Trap::Preempt): the innermost
+    /// call outside of Rust's standard library, such as `cache::Cache::get+0x4a`. There is none for the operations
+    /// with which that library starts and ends a thread.
+    pub fn site_of_atomic(&self, thread: &Context) -> Option<String> {
+        // The locks of the preloaded library stop a thread too, and their callers need not have frame pointers.
+        if !self.texts[0].range.contains(&thread.instruction()) {
+            return Some("pthread_mutex_lock".to_owned());
+        }
+        let mut frame = thread.registers.general[RBP];
+        for _ in 0..MAX_WRAPPERS {
+            let [outer, return_address]: [usize; 2] = self.memory().read(frame).ok()?;
+            let (file, address) = self.locate(return_address)?;
+            // The stack of a thread ends in the C library.
+            if !std::ptr::eq(file, &*self.texts[0].file) {
+                return None;
+            }
+            if let Some(site) = file.site_of_call(address) {
+                return Some(site);
+            }
+            frame = outer;
+        }
+        None
+    }
+
+    /// The name of the Go function that has called the one at whose entry a thread has stopped.
+    pub fn go_caller(&self, thread: &Context) -> Option<&[u8]> {
+        let (file, address) = self.locate(self.memory().read(thread.stack()).ok()?)?;
+        Some(FunctionTable::of(file)?.function_at(address)?.name)
+    }
+}
