@@ -22,7 +22,7 @@ use serde::de::DeserializeOwned;
 pub use test::output::{OutputPart, OutputParts};
 pub use test::runner::Runner;
 pub use test::variables::{provide_variables, variables};
-pub use test::{is_test_failure, is_test_leak, is_test_timeout, name_of_tests};
+pub use test::{START as START_OF_TEST, is_test_failure, is_test_leak, is_test_timeout, name_of_tests};
 
 /// Creates a system from the text of its scenario.
 type Read = fn(&str) -> Box<dyn DynSystem>;

@@ -6,15 +6,17 @@ use seedbed::event::{self, On};
 /// Fails the run. The signature is the name under which the system has declared [`oracle`], a colon and `about`, as in
 /// `program:bad-reply`.
 pub(crate) fn report_violation(about: &'static str, text: String) {
-    event::note(Reported { about, text });
+    report_violation_at(about, None, text);
 }
 
-struct Reported {
-    about: &'static str,
-    text: String,
+/// As [`report_violation`], with the [place](Violation::place) that tells this bug from others with its signature.
+pub(crate) fn report_violation_at(about: &str, place: Option<&str>, text: String) {
+    event::note(Reported(Violation { place: place.map(Into::into), ..Violation::about(about, text) }));
 }
+
+struct Reported(Violation);
 
 /// The invariant behind [`report_violation`], for [`seedbed::Manifest::named_invariant`].
 pub(crate) fn oracle(on: &mut On<()>) {
-    on.note(|(), _, Reported { about, text }| Err(Violation::about(*about, text)));
+    on.note(|(), _, Reported(violation)| Err(violation.clone()));
 }

@@ -1,10 +1,12 @@
 //! The system `test`: an existing test, as a program on one node. `dst test` writes its scenarios.
 
+mod excerpt;
 pub(crate) mod output;
 pub(crate) mod runner;
+mod transcript;
 pub(crate) mod variables;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
@@ -12,19 +14,24 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use seedbed::history::{self, Op};
 use seedbed::host::Executables;
-use seedbed::program::{Executable, GoCommand, Program};
+use seedbed::program::{Child, Executable, GoCommand, Program};
 use seedbed::scenario::Diagnostic;
+use seedbed::sync::oneshot;
 use seedbed::{Client, Cluster, FailureKind, Manifest, NoArgs, Phase, System};
 use serde::{Deserialize, Serialize};
 
-use crate::violations::{self, report_violation};
-use output::Excerpt;
-use runner::{Ending, Runner, Verdict};
+use crate::violations::{self, report_violation, report_violation_at};
+use runner::{Ending, Judge, Runner, Verdict};
+use transcript::{Bug, Transcript};
 
 pub(crate) const NAME: &str = "test";
 
-/// The last parts of the signatures `test:failed`, `test:timeout` and `test:leak`.
+/// The workload with which seeds share the start of a test, in the setup phase.
+pub const START: &str = "start";
+
+/// The last parts of the signatures `test:failed`, `test:panic`, `test:timeout` and `test:leak`.
 const FAILED: &str = "failed";
+const PANICKED: &str = "panic";
 const TIMED_OUT: &str = "timeout";
 const LEAKED: &str = "leak";
 
@@ -113,6 +120,7 @@ impl System for Test {
         m.name(NAME, "An existing test, for `dst test`").client_role(NAME);
         // Only the last phase ends with its workload, however long that takes.
         m.workload("idle", async |_, _: NoArgs| {}).workload("run", run).suggest(Phase::Final, "run");
+        m.workload(START, start).allow_snapshots();
         m.ops::<Run>().named_invariant(NAME, violations::oracle);
     }
 
@@ -178,39 +186,77 @@ fn program(params: &Params) -> Program {
     program
 }
 
-/// The workload `run`: it runs the test, and reports the verdict of its runner.
+/// A test executable that is running.
+struct Started {
+    child: Child,
+    seen: Rc<RefCell<(Box<dyn Judge>, Transcript)>>,
+    /// The test is held for as long as this exists.
+    hold: Option<oneshot::Sender<()>>,
+}
+
+seedbed::node_local! {
+    /// The test that the setup phase has started.
+    static STARTED: Cell<Option<Started>> = Cell::new(None);
+}
+
+impl Started {
+    fn new(params: &Params) -> Started {
+        let seen = Rc::new(RefCell::new((params.runner.judge(&params.tests), Transcript::new(params.runner))));
+        let (by_output, by_failures) = (seen.clone(), seen.clone());
+        let mut child = program(params).spawn();
+        child.close_stdin();
+        child.watch(move |line, _| {
+            let (judge, transcript) = &mut *by_output.borrow_mut();
+            judge.read(line);
+            transcript.push(line);
+        });
+        child.watch_failures(move || by_failures.borrow_mut().1.mark_failure());
+        Started { child, seen, hold: None }
+    }
+}
+
+/// The workload `start`: it runs the test for as long as all seeds would give it the same schedule.
+async fn start(cx: Client<Params>, _: NoArgs) {
+    let mut started = Started::new(&cx.params);
+    started.hold = started.child.hold_before_schedule().await;
+    STARTED.with(|kept| kept.set(Some(started)));
+}
+
+/// The workload `run`: it runs the test, or the rest of it, and reports the verdict of its runner.
 async fn run(cx: Client<Params>, _: NoArgs) {
-    let Params { runner, target, tests, .. } = &*cx.params;
-    let program = program(&cx.params);
+    let Params { target, tests, .. } = &*cx.params;
     let test = name_of_tests(tests);
     let call = history::invoke(Run(test.clone()));
 
-    let seen = Rc::new(RefCell::new((runner.judge(tests), Excerpt::default())));
-    let watched = seen.clone();
-    let mut child = program.spawn();
-    child.close_stdin();
-    child.watch(move |line, _| {
-        let (judge, excerpt) = &mut *watched.borrow_mut();
-        judge.read(line);
-        excerpt.push(line);
-    });
+    let Started { mut child, seen, hold } = STARTED.with(Cell::take).unwrap_or_else(|| Started::new(&cx.params));
+    drop(hold);
     let code = child.wait().await;
 
-    let (judge, excerpt) = &*seen.borrow();
+    let (judge, transcript) = &*seen.borrow();
     // Only the runner can fail the run. A panic alone does not, because a test may be expected to panic.
-    let (about, text) = match judge.verdict(Ending { code, is_by_main_thread: child.has_main_thread_exited() }) {
-        Verdict::Passed => match child.leak() {
-            Some(leak) => (LEAKED, format!("the test {leak}")),
-            None => return call.ok(code),
-        },
-        // Without an operation that has succeeded the run is vacuous, so that no command counts it as a pass.
-        Verdict::Skipped(why) => {
-            call.note_error(why);
-            return call.fail();
-        }
-        Verdict::Missing => ("missing", format!("`{target}` has no test `{test}`")),
-        Verdict::Failed(about, what) => (about, format!("the test {what}\n{excerpt}")),
-    };
+    let verdict = judge.verdict(Ending { code, is_by_main_thread: child.has_main_thread_exited() });
+    // Without an operation that has succeeded the run is vacuous, so that no command counts it as a pass.
+    if let Verdict::Skipped(why) = verdict {
+        call.note_error(why);
+        return call.fail();
+    }
     call.ok(code);
-    report_violation(about, text);
+
+    match (verdict, child.leak()) {
+        (Verdict::Passed, Some(leak)) => report_violation(LEAKED, format!("the test {leak}")),
+        (Verdict::Passed | Verdict::Skipped(_), _) => {}
+        (Verdict::Missing, _) => report_violation("missing", format!("`{target}` has no test `{test}`")),
+        (Verdict::Failed(about, what), _) => {
+            let bugs = match about {
+                FAILED => transcript.bugs(),
+                PANICKED => vec![transcript.whole()],
+                // Where a test is at its time limit is a matter of chance.
+                _ => vec![Bug { place: None, ..transcript.whole() }],
+            };
+            for Bug { place, test, output } in bugs {
+                let named = test.map_or(String::new(), |test| format!(" after {test} had failed"));
+                report_violation_at(about, place.as_deref(), format!("the test {what}{named}\n{output}"));
+            }
+        }
+    }
 }

@@ -1,13 +1,4 @@
-//! Separates a test's own output from that of its framework and from stack traces, and selects the lines that the
-//! report of a failure shows.
-
-use std::collections::VecDeque;
-use std::fmt;
-
-/// The limits of an excerpt, which keeps the last lines before the stack traces and the first lines of the stack
-/// traces.
-const MAX_LINES: usize = 200;
-const MAX_STACK_LINES: usize = 200;
+//! Separates a test's own output from that of its framework, and from stack traces.
 
 /// The part of a test executable's output to which a line belongs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,46 +55,4 @@ fn is_of_libtest(line: &str) -> bool {
 fn is_of_go(line: &str) -> bool {
     const STARTS: [&str; 5] = ["=== RUN ", "=== PAUSE ", "=== CONT ", "=== NAME ", "--- PASS: "];
     line == "PASS" || line == "FAIL" || STARTS.iter().any(|start| line.trim_start().starts_with(start))
-}
-
-/// The end of a test's own output, and the beginning of the stacks that follow it.
-#[derive(Default)]
-pub(super) struct Excerpt {
-    parts: OutputParts,
-    lines: VecDeque<String>,
-    /// The number of lines since the stacks began.
-    stack_lines: usize,
-}
-
-impl Excerpt {
-    pub(super) fn push(&mut self, line: &str) {
-        self.stack_lines = match self.parts.of(line) {
-            OutputPart::Own => 0,
-            OutputPart::Stacks if self.stack_lines < MAX_STACK_LINES => self.stack_lines + 1,
-            OutputPart::Stacks | OutputPart::Framing => return,
-        };
-        self.lines.push_back(line.to_owned());
-        let surplus = self.lines.len().saturating_sub(MAX_LINES + self.stack_lines);
-        self.lines.drain(..surplus);
-    }
-}
-
-impl fmt::Display for Excerpt {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(Vec::from_iter(self.lines.iter().map(String::as_str)).join("\n").trim_matches('\n'))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn neither_a_long_log_nor_many_stacks_displace_the_message_of_a_panic() {
-        let mut excerpt = Excerpt::default();
-        let lines = [&["log"; 1000][..], &["panic: why", "goroutine 7 [running]:"], &["frame"; 1000]].concat();
-        lines.into_iter().for_each(|line| excerpt.push(line));
-        assert!(excerpt.to_string().contains("log\npanic: why\ngoroutine 7 [running]:\nframe"));
-        assert_eq!(excerpt.lines.len(), MAX_LINES + MAX_STACK_LINES);
-    }
 }

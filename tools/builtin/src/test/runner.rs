@@ -126,7 +126,7 @@ impl Judge for Libtest {
 
 /// The last thing that Go's `testing` package has printed about a test.
 #[derive(Clone, Copy, PartialEq)]
-enum GoState {
+pub(super) enum GoState {
     NotBegun,
     Running,
     Passed,
@@ -152,7 +152,7 @@ impl GoTesting {
 }
 
 /// The test that a line such as `--- PASS: TestA (0.00s)` or `=== RUN   TestA` is about, and its new state.
-fn go_event(line: &str) -> Option<(&str, GoState)> {
+pub(super) fn go_event(line: &str) -> Option<(&str, GoState)> {
     // The line is read from its end, since anything may precede it. An unfinished escape sequence there even swallows
     // the text up to and including the first letter, so the words are matched without that letter.
     if let Some((before, name)) = split_result(line) {
@@ -188,7 +188,7 @@ impl Judge for GoTesting {
         match code {
             // Go's runtime exits with 2 after a panic, and `testing` reports a timeout by a panic.
             2 if self.has_timed_out => Verdict::Failed(super::TIMED_OUT, "timed out".to_owned()),
-            2 if self.has_panicked => Verdict::Failed("panic", "panicked".to_owned()),
+            2 if self.has_panicked => Verdict::Failed(super::PANICKED, "panicked".to_owned()),
             // A `TestMain` may lose the result of its tests, and exit with 0.
             _ if any(GoState::Failed) => Verdict::failed(),
             _ if code != 0 || any(GoState::Running) => Verdict::exited(code),
