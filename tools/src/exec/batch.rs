@@ -1,6 +1,7 @@
 //! Makes a given list of runs in parallel, and delivers their reports in order. Searches such as shrinking use it to
 //! try several variants of a scenario at once.
 
+use std::collections::VecDeque;
 use std::ops::ControlFlow;
 use std::sync::{Arc, PoisonError};
 use std::thread;
@@ -89,7 +90,9 @@ impl Batch {
         let stop = self.stop.renewed();
         let plan = Plan::of(runs.len() as u64);
         let mut consumer = ReportConsumer { take, result: Ok(()) };
-        let new_pipeline = || ListPipeline { lane: Lane::new(&runners, &stop), runs };
+        let shared = Vec::from_iter(tasks.iter().map(|task| task.scenario.draft().seeds_per_setup()));
+        let setups = &Vec::from_iter(runs.iter().map(|run| (run.scenario, run.seed / shared[run.scenario])));
+        let new_pipeline = || ListPipeline { lane: Lane::new(&runners, &stop), runs, setups, waiting: VecDeque::new() };
         pool::in_order(self.jobs.min(runs.len()), new_pipeline, Schedule::new(&plan), &stop, &mut consumer);
         consumer.result
     }
@@ -115,23 +118,44 @@ impl Batch {
 struct ListPipeline<'a> {
     lane: Lane<'a>,
     runs: &'a [Run],
+    /// The scenario of each run, and the number of its setup.
+    setups: &'a [(usize, u64)],
+    /// The jobs for which the lane has no capacity yet.
+    waiting: VecDeque<Job>,
 }
 
 impl Pipeline<RunResult> for ListPipeline<'_> {
     fn is_idle(&self) -> bool {
-        self.lane.is_idle()
+        self.lane.is_idle() && self.waiting.is_empty()
     }
     fn has_capacity(&self) -> bool {
-        self.lane.has_capacity()
+        self.lane.has_capacity() && self.waiting.is_empty()
+    }
+    /// Each worker that got one of the runs with a shared setup would have to make that setup.
+    fn is_tied_to_next(&self, job: Job) -> bool {
+        let index = job.index as usize;
+        self.setups.get(index + 1) == Some(&self.setups[index]) && self.runs[index + 1].seed != self.runs[index].seed
     }
     fn begin(&mut self, job: Job) {
-        self.lane.begin(Job { run: self.runs[job.index as usize], ..job });
+        self.waiting.push_back(Job { run: self.runs[job.index as usize], ..job });
+        self.feed_lane();
     }
     fn finish(&mut self) -> Option<Done<RunResult>> {
+        self.feed_lane();
         let done = self.lane.finish()?;
         // The schedule must get back the job that it handed out.
         let scheduled = Run { scenario: 0, seed: done.job.index };
         Some(Done { job: Job { run: scheduled, ..done.job }, ..done })
+    }
+}
+
+impl ListPipeline<'_> {
+    fn feed_lane(&mut self) {
+        while self.lane.has_capacity()
+            && let Some(job) = self.waiting.pop_front()
+        {
+            self.lane.begin(job);
+        }
     }
 }
 

@@ -46,6 +46,10 @@ pub(crate) trait Pipeline<R> {
     fn is_idle(&self) -> bool;
     /// Whether the pipeline accepts another job now.
     fn has_capacity(&self) -> bool;
+    /// Whether the job after this one must go to the same pipeline, whatever its capacity.
+    fn is_tied_to_next(&self, _job: Job) -> bool {
+        false
+    }
     /// Takes a job.
     fn begin(&mut self, job: Job);
     /// Waits until the oldest job is done. Returns `None` if no job is in flight, or if the sweep has been stopped.
@@ -153,17 +157,17 @@ impl<'a> Gate<'a> {
     /// over.
     fn work<R>(&self, runner: &mut impl Pipeline<R>) -> Option<Done<R>> {
         while runner.has_capacity() {
-            let Some(job) = self.next_job(runner) else { break };
-            runner.begin(job);
+            let Some(jobs) = self.next_jobs(runner) else { break };
+            jobs.into_iter().for_each(|job| runner.begin(job));
         }
         let done = runner.finish()?;
         self.lock().schedule.ended(done.job, done.took);
         Some(done)
     }
 
-    /// The next job, unless it is too far ahead of the slowest job. Only an idle thread may wait, because a busy thread
-    /// may hold the slowest job.
-    fn next_job<R>(&self, runner: &impl Pipeline<R>) -> Option<Job> {
+    /// The next job and those that are tied to it, unless it is too far ahead of the slowest job. Only an idle thread
+    /// may wait, because a busy thread may hold the slowest job.
+    fn next_jobs<R>(&self, runner: &impl Pipeline<R>) -> Option<Vec<Job>> {
         let is_over = || self.stop.is_over() || self.stop.is_interrupted();
         let is_ahead =
             |state: &State<'_>| state.out.last_key_value().is_some_and(|(last, _)| last + 1 >= state.next + WINDOW);
@@ -178,9 +182,11 @@ impl<'a> Gate<'a> {
         if is_over() {
             return None;
         }
-        let job = state.schedule.next()?;
-        state.out.insert(job.index, job);
-        Some(job)
+        let first = state.schedule.next()?;
+        let next = |job: &Job| if runner.is_tied_to_next(*job) { state.schedule.next() } else { None };
+        let jobs = Vec::from_iter(std::iter::successors(Some(first), next));
+        state.out.extend(jobs.iter().map(|job| (job.index, *job)));
+        Some(jobs)
     }
 
     /// Records that the consumer has taken the result of job `next - 1`, and wakes the threads that were too far ahead.
