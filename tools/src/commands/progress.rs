@@ -13,6 +13,9 @@ use crate::sweep::engine::listener::Gauge;
 /// The time until the first line of a log.
 const FIRST_INTERVAL: Duration = Duration::from_secs(5);
 
+/// The longest time between two lines of the progress of a sweep in a log.
+pub(super) const MAX_LOG_INTERVAL: Duration = Duration::from_secs(60);
+
 /// A bar on a terminal, or a line now and then in a log. Dropping it removes the bar from the screen.
 pub(super) struct Indicator<'a> {
     console: &'a Console,

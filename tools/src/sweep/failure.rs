@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use seedbed::FailureKind;
+use seedbed::{FailureKind, Report};
 use serde::Serialize;
 
 use super::bugs::Bug;
@@ -53,6 +53,30 @@ pub(crate) struct Failure {
 }
 
 impl Failure {
+    /// The bug with which a run has failed, if it has, as if a sweep had seen it only in that run.
+    pub(crate) fn of_run(system: String, report: &Report, replay: String) -> Option<Failure> {
+        let seedbed::Failure { kind, signature, identity, at_ns, explanation, .. } = report.failure.clone()?;
+        Some(Failure {
+            at_ns: (!kind.ends_process()).then_some(at_ns),
+            kind,
+            signature,
+            identity,
+            system,
+            count: 1,
+            scenario: report.scenario.clone(),
+            seed: report.seed,
+            events: report.events,
+            explanation,
+            replay,
+            repeats: true,
+            file_systems: None,
+            scenarios: BTreeMap::new(),
+            examples: Vec::new(),
+            bundle: None,
+            minimal: None,
+        })
+    }
+
     /// The name of this bug in a report that lists `all`. It is the signature, or the identity if another bug has the
     /// same signature.
     pub(crate) fn name_among(&self, all: &[Failure]) -> &str {

@@ -151,7 +151,7 @@ pub(crate) struct Counts {
 }
 
 impl Counts {
-    pub(super) fn add_run(&mut self, outcome: Outcome) {
+    pub(crate) fn add_run(&mut self, outcome: Outcome) {
         self.runs += 1;
         match outcome {
             Outcome::Pass => self.passed += 1,

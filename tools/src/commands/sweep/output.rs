@@ -1,7 +1,6 @@
 //! What a sweep prints and writes while it is under way.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use anyhow::Result;
 use clap::Args;
@@ -14,7 +13,7 @@ use crate::base::exit::BadScenarios;
 use crate::base::text;
 use crate::commands::console::Console;
 use crate::commands::error;
-use crate::commands::progress::Indicator;
+use crate::commands::progress::{Indicator, MAX_LOG_INTERVAL};
 use crate::exec::batch::Batch;
 use crate::exec::subject::Subject;
 use crate::exec::worker::death;
@@ -22,9 +21,6 @@ use crate::report::sweep::Files;
 use crate::report::sweep::bundles::Bundles;
 use crate::sweep::engine::listener::{Gauge, Listener, Novelty};
 use crate::sweep::summary::Summary;
-
-/// The longest time between two lines of progress in a log.
-const MAX_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The flags for bundles.
 #[derive(Debug, Args)]
@@ -44,7 +40,7 @@ impl BundleFlags {
     /// # Errors
     ///
     /// If the directory is not writable.
-    pub(super) fn create(&self) -> Result<Option<Bundles>> {
+    pub(crate) fn create(&self) -> Result<Option<Bundles>> {
         self.bundles.as_deref().map(|directory| Bundles::create(directory, !self.no_shrink)).transpose()
     }
 }

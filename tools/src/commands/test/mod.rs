@@ -20,6 +20,7 @@ use crate::base::output::{self, Destination};
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::{self, Parallel};
+use crate::commands::sweep::BundleFlags;
 use crate::exec::worker::Workers;
 use crate::report::test::{self as report, LibtestStyle};
 use crate::sweep::test::command::TestCommand;
@@ -42,9 +43,13 @@ pub(crate) struct TestArgs {
     /// libtest options: --exact, --skip FILTER, --ignored, --include-ignored, --list, --nocapture
     #[arg(last = true, value_name = "COMMAND|LIBTEST")]
     trailing: Vec<String>,
-    /// The seeds to run for each test: A to B-1, or 0 to N-1 [default: 100, or fewer if its runs do much work]
+    /// The seeds to run for each test: A to B-1, or 0 to N-1 [default: 100, or fewer if its runs do much work or
+    /// have nothing to vary]
     #[arg(long, value_name = "A..B|N", value_parser = flags::seeds)]
     seeds: Option<Range<u64>>,
+    /// Run further seeds for this much real time, which all tests share; each test gets at least one seed
+    #[arg(long = "for", value_name = "DURATION", value_parser = flags::duration)]
+    lasts: Option<Duration>,
     /// Fail a test that takes longer than this in virtual time [default: 1h, or 10m for Go]
     #[arg(long, value_name = "DURATION", value_parser = flags::timeout)]
     virtual_timeout: Option<Duration>,
@@ -69,6 +74,8 @@ pub(crate) struct TestArgs {
     junit: Option<PathBuf>,
     #[command(flatten)]
     runs: Parallel,
+    #[command(flatten)]
+    bundles: BundleFlags,
     #[command(flatten)]
     cargo: CargoFlags,
     #[command(flatten)]
@@ -165,16 +172,19 @@ pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, w
         registry,
         batch,
         seeds: args.seeds.clone(),
+        deadline: None,
         wants_output: plan.shows_output,
         is_strict: args.strict,
         cases: 1,
+        on_run: &|_| {},
     };
 
     // The JUnit report is written even after an error, with the results up to that point.
     let mut all = Vec::new();
     let exit = args.settings(directory, plan.time_limit).and_then(|settings| {
         builtin::provide_variables(settings.secret_env.clone());
-        Execution { plan, settings: &settings, trial, console, is_together: args.together }.run(&mut all)
+        let (is_together, lasts, bundles) = (args.together, args.lasts, args.bundles.create()?);
+        Execution { plan, settings: &settings, trial, console, is_together, lasts, bundles }.run(&mut all)
     });
     if let Some(junit) = junit {
         junit.write(report::junit(&all, exit.as_ref().err())?)?;

@@ -1,15 +1,22 @@
 //! What `dst test` does once its flags are understood. From here on it is the same for all frameworks.
 
-use std::time::Duration;
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use seedbed::Outcome;
 
 use crate::base::exit::{BadInput, Exit};
 use crate::base::text::count;
 use crate::commands::console::Console;
-use crate::report::test::{Counts, Results, Style};
+use crate::commands::progress::{Indicator, MAX_LOG_INTERVAL};
+use crate::report::sweep::bundles::Bundles;
+use crate::report::test::{self as report, Counts, Results, Style};
+use crate::sweep::engine::listener::Gauge;
 use crate::sweep::test::suite::{Case, Framework, LeftOut, ListedTest, Settings, Suite};
 use crate::sweep::test::trial::{TestStatus, Trial, Tried};
+use crate::sweep::totals;
 
 /// The virtual time that a run may take, unless its framework has a default of its own.
 pub(super) const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(3600);
@@ -47,6 +54,27 @@ pub(super) struct Execution<'a> {
     pub console: &'a Console,
     /// Whether the tests of a suite share one process.
     pub is_together: bool,
+    /// The real time that all tests share, without their builds.
+    pub lasts: Option<Duration>,
+    pub bundles: Option<Bundles>,
+}
+
+/// The progress of the runs of one suite.
+struct Progress<'a> {
+    indicator: Indicator<'a>,
+    began: Instant,
+    runs: totals::Counts,
+    /// The number of cases that have their status, and of all.
+    finished: usize,
+    cases: usize,
+}
+
+impl Progress<'_> {
+    fn add_run(&mut self, outcome: Outcome) {
+        self.runs.add_run(outcome);
+        let line = format!("{}; {} of {} finished", self.runs.line(), self.finished, count(self.cases as u64, "test"));
+        self.indicator.show(self.finished as u64, &line, self.began.elapsed(), &line);
+    }
 }
 
 impl Execution<'_> {
@@ -62,8 +90,13 @@ impl Execution<'_> {
             return Ok(Exit::Passed);
         }
 
-        for suite in &suites {
-            let results = self.run_suite(suite)?;
+        let mut time_left = self.lasts;
+        for (index, suite) in suites.iter().enumerate() {
+            // Each test has the same share of the time. What a suite does not use goes to the later ones.
+            let tests_left: usize = suites[index..].iter().map(|suite| suite.tests.len()).sum();
+            let share = time_left.map(|left| left.mul_f64(suite.tests.len() as f64 / tests_left.max(1) as f64));
+            let results = self.run_suite(suite, share)?;
+            time_left = time_left.map(|left| left.saturating_sub(results.took()));
             let has_failed = Counts::of(&results.tests).failed > 0;
             all.push(results);
             if has_failed && plan.stop != Stop::Never {
@@ -81,6 +114,7 @@ impl Execution<'_> {
         if has_warnings && !self.trial.is_strict {
             console.say("note: warnings do not affect the exit code; --strict makes them failures\n");
         }
+        console.say(&report::reach(all));
         if plan.omits_doctests && suites.iter().any(|suite| suite.name.contains("/lib/")) {
             console.say("note: doctests were not run; `cargo test --doc` runs them\n");
         }
@@ -96,42 +130,67 @@ impl Execution<'_> {
         }
     }
 
-    /// Runs the tests of one executable, and prints the result of each as soon as it is known.
-    fn run_suite(&self, suite: &Suite) -> Result<Results> {
-        let Execution { plan, settings, trial, console, is_together } = *self;
+    /// Runs the tests of one executable in rounds, for at most this time. The result of each is printed as soon as it
+    /// is known.
+    fn run_suite(&self, suite: &Suite, lasts: Option<Duration>) -> Result<Results> {
+        let Execution { plan, settings, console, .. } = *self;
         console.print_verbatim(&plan.style.header(suite))?;
-        let trial = trial.shared_by(if is_together { 1 } else { suite.tests.len() });
-
-        // Each case is a list of tests, with the reason if it is left out. With `--together`, all tests that are run
-        // form one case, which comes last.
-        let mut cases: Vec<(Vec<String>, Option<LeftOut>)> = Vec::new();
-        let mut together = Vec::new();
-        for ListedTest { name, left_out } in &suite.tests {
-            if is_together && left_out.is_none() {
-                together.push(name.clone());
-            } else {
-                cases.push((vec![name.clone()], *left_out));
-            }
-        }
-        if !together.is_empty() {
-            cases.push((together, None));
-        }
-
         let mut results = Results { target: suite.name.clone(), tests: Vec::new(), filtered_out: suite.filtered_out };
-        for (tests, left_out) in &cases {
-            let tried = match left_out {
-                None => trial.run(Case::new(&*plan.framework, settings, suite, tests))?,
-                Some(LeftOut::Ignored) => Tried::new(&tests[0], TestStatus::Ignored),
-                Some(LeftOut::NoHarness) => Tried::new(&tests[0], TestStatus::NoHarness),
-            };
-            console.print_verbatim(&plan.style.line(&tried))?;
-            let stops = plan.stop == Stop::AfterTest && matches!(tried.status, TestStatus::Failed(_));
-            results.tests.push(tried);
-            if stops {
-                break;
+        let mut selected = Vec::new();
+        for ListedTest { name, left_out } in &suite.tests {
+            match left_out {
+                None => selected.push(name.clone()),
+                Some(LeftOut::Ignored) => results.tests.push(Tried::new(name, TestStatus::Ignored)),
+                Some(LeftOut::NoHarness) => results.tests.push(Tried::new(name, TestStatus::NoHarness)),
             }
         }
+        results.tests.iter().try_for_each(|test| console.print_verbatim(&plan.style.line(test)))?;
+
+        let tests_per_case = if self.is_together { selected.len().max(1) } else { 1 };
+        let case = |tests| Case::new(&*plan.framework, settings, suite, tests);
+        let cases = Vec::from_iter(selected.chunks(tests_per_case).map(case));
+        if let Some(first) = cases.first() {
+            self.trial.build(*first)?;
+            self.run_rounds(&cases, lasts, &mut results)?;
+        }
+
+        results.tests.sort_by_cached_key(|tried| suite.tests.iter().position(|test| test.name == tried.name));
         console.print_verbatim(&plan.style.summary(&results))?;
         Ok(results)
+    }
+
+    fn run_rounds(&self, cases: &[Case<'_>], lasts: Option<Duration>, results: &mut Results) -> Result<()> {
+        let Execution { plan, console, .. } = *self;
+        let began = Instant::now();
+        let indicator = Indicator::new(console, cases.len() as u64, MAX_LOG_INTERVAL);
+        let progress =
+            RefCell::new(Progress { indicator, began, runs: Default::default(), finished: 0, cases: cases.len() });
+        let trial = Trial {
+            seeds: self.trial.seeds.clone(),
+            deadline: lasts.map(|lasts| began + lasts),
+            cases: cases.len(),
+            on_run: &|outcome| progress.borrow_mut().add_run(outcome),
+            ..*self.trial
+        };
+
+        let mut searches = cases.iter().map(|case| trial.begin(*case)).collect::<Result<VecDeque<_>>>()?;
+        let stops_at_failure = plan.stop == Stop::AfterTest;
+        while let Some(mut search) = searches.pop_front() {
+            if trial.advance(&mut search)? && !(stops_at_failure && search.has_failed()) {
+                searches.push_back(search);
+                continue;
+            }
+            let mut tried = trial.conclude(search)?;
+            if let Some(bundles) = &self.bundles {
+                report::write_bundles(bundles, &results.target, &mut tried, &trial)?;
+            }
+            progress.borrow_mut().finished += 1;
+            console.print_verbatim(&plan.style.line(&tried))?;
+            if stops_at_failure && matches!(tried.status, TestStatus::Failed { .. }) {
+                searches.clear();
+            }
+            results.tests.push(tried);
+        }
+        Ok(())
     }
 }

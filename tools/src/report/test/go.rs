@@ -2,7 +2,7 @@
 
 use owo_colors::OwoColorize;
 
-use super::{Counts, Results, Style, describe, describe_warnings, output};
+use super::{Counts, Results, Style, describe_bugs, describe_warnings, output};
 use crate::base::text::count;
 use crate::sweep::test::suite::Suite;
 use crate::sweep::test::trial::{TestStatus, Tried};
@@ -29,7 +29,7 @@ impl Style for GoStyle {
             TestStatus::Passed => ("PASS".green().to_string(), String::new()),
             TestStatus::Ignored | TestStatus::NoHarness => ("SKIP".yellow().to_string(), String::new()),
             TestStatus::Unknown(why) => ("UNKNOWN".yellow().to_string(), why.clone()),
-            TestStatus::Failed(failed) => ("FAIL".red().to_string(), describe(test, failed)),
+            TestStatus::Failed { bugs, .. } => ("FAIL".red().to_string(), describe_bugs(test, bugs)),
         };
         let name = &test.name;
         let warnings = describe_warnings(test);

@@ -2,7 +2,7 @@
 
 use owo_colors::OwoColorize;
 
-use super::{Counts, NO_HARNESS, Results, Style, describe, describe_warnings, output, share};
+use super::{Counts, NO_HARNESS, Results, Style, describe_bugs, describe_warnings, output, share};
 use crate::base::text::count;
 use crate::sweep::test::suite::{LeftOut, Suite};
 use crate::sweep::test::trial::{TestStatus, Tried};
@@ -29,7 +29,7 @@ impl Style for LibtestStyle {
             TestStatus::Ignored => "ignored".yellow().to_string(),
             TestStatus::NoHarness => format!("{}, {NO_HARNESS}", "skipped".yellow()),
             TestStatus::Unknown(why) => format!("{}, {why}", "UNKNOWN".yellow()),
-            TestStatus::Failed(failed) => format!("{}, {}", "FAILED".red(), share(test, failed)),
+            TestStatus::Failed { seeds, .. } => format!("{}, {}", "FAILED".red(), share(test, *seeds)),
         };
         format!("{}test {} ... {status}\n", output(test), test.name)
     }
@@ -67,8 +67,8 @@ fn failures(results: &Results) -> String {
     let mut descriptions = String::new();
     let mut names = String::new();
     for test in &results.tests {
-        if let TestStatus::Failed(failed) = &test.status {
-            descriptions += &format!("\n---- {} stdout ----\n{}", test.name, describe(test, failed));
+        if let TestStatus::Failed { bugs, .. } = &test.status {
+            descriptions += &format!("\n---- {} stdout ----\n{}", test.name, describe_bugs(test, bugs));
             names += &format!("    {}\n", test.name);
         }
     }

@@ -5,17 +5,21 @@ mod libtest;
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus};
 use seedbed::system::Excuses;
 
+use crate::base::exit::BadScenarios;
 use crate::base::text::{self, count};
+use crate::catalog::scenarios;
+use crate::exec::subject::Subject;
 use crate::report::checked;
+use crate::report::sweep::bundles::Bundles;
 use crate::report::sweep::junit;
+use crate::sweep::failure::Failure;
 use crate::sweep::test::blame::Failed;
-use crate::sweep::test::findings::failure_of;
 use crate::sweep::test::suite::Suite;
-use crate::sweep::test::trial::{TestStatus, Tried, declined};
+use crate::sweep::test::trial::{TestStatus, Trial, Tried, declined};
 use crate::sweep::totals::add_excuses;
 pub(crate) use go::GoStyle;
 pub(crate) use libtest::LibtestStyle;
@@ -60,7 +64,7 @@ impl Counts {
         for test in tests {
             match test.status {
                 TestStatus::Passed => counts.passed += 1,
-                TestStatus::Failed(_) => counts.failed += 1,
+                TestStatus::Failed { .. } => counts.failed += 1,
                 TestStatus::Ignored => counts.ignored += 1,
                 TestStatus::NoHarness => counts.skipped += 1,
                 TestStatus::Unknown(_) => counts.unknown += 1,
@@ -71,13 +75,13 @@ impl Counts {
 }
 
 /// `3 of 20 seeds`
-fn share(test: &Tried, failed: &Failed) -> String {
-    format!("{} of {}", failed.count, count(test.runs as u64, "seed"))
+fn share(test: &Tried, seeds: usize) -> String {
+    format!("{seeds} of {}", count(test.runs as u64, "seed"))
 }
 
 /// Describes a failure: its explanation, notes on what it depends on, and the command that replays it.
 fn describe(test: &Tried, failed: &Failed) -> String {
-    let Failed { report, replay, .. } = failed;
+    let Failed { report, failure, replay, .. } = failed;
     let mut notes = String::new();
     if let Some(stall) = failed.shortest_stall {
         let stalled = report.programs.preemptions.iter().find(|preemption| preemption.lasts == stall);
@@ -114,18 +118,63 @@ fn describe(test: &Tried, failed: &Failed) -> String {
         notes += &format!("note: the values of --env are not saved, so a replay needs {names} in its environment\n");
     }
 
-    let explanation = failure_of(report).explanation.trim_start_matches("test-0: ");
-    let verb = if builtin::is_test_leak(&failure_of(report).kind) { "leaked" } else { "failed" };
+    let explanation = failure.explanation.trim_start_matches("test-0: ");
+    let verb = if builtin::is_test_leak(&failure.kind) { "leaked" } else { "failed" };
+    let bundle = failed.bundle.as_ref().map_or(String::new(), |bundle| format!("its bundle is {bundle}\n"));
     format!(
-        "seed {}: {explanation}\n\n{notes}{} {verb}; to repeat this one:\n  {replay}\n",
+        "seed {}: {explanation}\n\n{notes}{} {verb}; to repeat this one:\n  {replay}\n{bundle}",
         report.seed,
-        share(test, failed)
+        share(test, failed.count)
     )
+}
+
+/// The descriptions of the bugs of a test, which are numbered if there are several.
+fn describe_bugs(test: &Tried, bugs: &[Failed]) -> String {
+    let heading =
+        |index: usize| if bugs.len() > 1 { format!("bug {} of {}, ", index + 1, bugs.len()) } else { String::new() };
+    Vec::from_iter(bugs.iter().enumerate().map(|(index, bug)| heading(index) + &describe(test, bug))).join("\n")
 }
 
 /// The descriptions of the warnings of a test, with an empty line between two.
 fn describe_warnings(test: &Tried) -> String {
     Vec::from_iter(test.warnings.iter().map(|warning| describe(test, warning))).join("\n")
+}
+
+/// The notes on what the tests that have passed were not tried with.
+pub(crate) fn reach(all: &[Results]) -> String {
+    let passed = || all.iter().flat_map(|results| &results.tests).filter(|it| matches!(it.status, TestStatus::Passed));
+    let mut notes = String::new();
+    if let fixed @ 1.. = passed().filter(|test| !test.has_choices).count() {
+        let tests = count(fixed as u64, "test");
+        notes += &format!("note: the seeds had nothing to vary in {tests}, such as a thread, a timer or a hash key\n");
+    }
+    if passed().any(|test| test.has_schedules) {
+        let is_generated = passed().any(|test| test.has_schedules && test.has_generated_code);
+        let generated = if is_generated { ", or preemptions within the code of a just-in-time compiler" } else { "" };
+        notes += &format!("note: a pass does not cover weak memory orderings{generated}\n");
+    }
+    notes
+}
+
+/// Writes a bundle for each bug and each warning of a test of this target.
+///
+/// # Errors
+///
+/// If a bundle cannot be written, or its run does not repeat.
+pub(crate) fn write_bundles(bundles: &Bundles, target: &str, test: &mut Tried, trial: &Trial<'_>) -> Result<()> {
+    let bugs = if let TestStatus::Failed { bugs, .. } = &mut test.status { &mut bugs[..] } else { &mut [] };
+    for bug in bugs.iter_mut().chain(&mut test.warnings) {
+        let system = format!("test, {} of {target}", test.name);
+        let Some(mut failure) = Failure::of_run(system, &bug.report, bug.replay.clone()) else { continue };
+        let loaded = scenarios::load_one(&bug.scenario, trial.registry).map_err(BadScenarios::from)?;
+        if let Some(error) =
+            bundles.write_one(&mut failure, &Subject { loaded, planted: Vec::new() }, trial.batch, true)?
+        {
+            bail!(error);
+        }
+        bug.bundle = failure.bundle;
+    }
+    Ok(())
 }
 
 impl Results {
@@ -135,7 +184,8 @@ impl Results {
         (warnings > 0).then(|| count(warnings as u64, "warning"))
     }
 
-    fn took(&self) -> Duration {
+    /// The real time that the tests have taken.
+    pub(crate) fn took(&self) -> Duration {
         self.tests.iter().map(|test| test.took).sum()
     }
 
@@ -169,9 +219,9 @@ pub(crate) fn junit(all: &[Results], error: Option<&anyhow::Error>) -> Result<St
             TestStatus::Ignored => skipped("ignored"),
             TestStatus::NoHarness => skipped(NO_HARNESS),
             TestStatus::Unknown(why) => junit::non_success(NonSuccessKind::Error, "unknown", why, ""),
-            TestStatus::Failed(it) => {
-                let signature = &failure_of(&it.report).signature;
-                junit::non_success(NonSuccessKind::Failure, signature, &share(test, it), &describe(test, it))
+            TestStatus::Failed { seeds, bugs } => {
+                let (signature, details) = (&bugs[0].failure.signature, describe_bugs(test, bugs));
+                junit::non_success(NonSuccessKind::Failure, signature, &share(test, *seeds), &details)
             }
         };
         let mut case = TestCase::new(junit::clean(&test.name), status);

@@ -1,17 +1,17 @@
-//! Turns the failing runs of a test into one report. It chooses the most convincing run, reduces it, writes its
-//! scenario file so that the user can replay it, and checks that it is reproducible.
+//! Turns the failing runs of a test into one report for each bug. It chooses the most convincing run, reduces it,
+//! writes its scenario file so that the user can replay it, and checks that it is reproducible.
 
 use std::ops::ControlFlow;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::slice;
 
 use anyhow::{Context, Result, ensure};
-use seedbed::{Report, Time};
+use seedbed::{Failure, Report, Time};
 
 use super::culprits;
-use super::findings::{Findings, failure_of, has_failed, has_stall, is_presumed_deadlock};
+use super::findings::{Findings, bugs_of, failure_of, has_bug, has_stall, is_presumed_deadlock};
 use super::suite::{Case, STALL};
-use super::trial::{TestStatus, Trial};
+use super::trial::Trial;
 use crate::base::files;
 use crate::base::output::{self, Destination};
 use crate::exec::worker::task::Task;
@@ -25,14 +25,20 @@ const LONGEST_PREEMPTION: Time = Time::from_nanos(8 * MILLISECOND);
 /// The search for the shortest stall ends when its bounds differ by this fraction, or by a millisecond.
 const PRECISION_DIVISOR: u64 = 20;
 
-/// The report on a failure of a test, or on one of its warnings.
+/// The report on one bug of a test, or on one of its warnings.
 pub(crate) struct Failed {
-    /// The number of seeds that have failed.
+    /// The number of seeds that have shown it.
     pub count: usize,
     /// The run of one of these seeds.
     pub report: Report,
+    /// The bug, among the failures of that run.
+    pub failure: Failure,
+    /// The directory of its bundle, if one was written.
+    pub bundle: Option<String>,
     /// The command that replays that run.
     pub replay: String,
+    /// The scenario file in that command.
+    pub scenario: PathBuf,
     /// The variables that this command needs in its environment.
     pub variables: Vec<String>,
     /// Whether the failure has occurred only in runs whose TCP traffic over loopback was delayed and split.
@@ -60,80 +66,143 @@ impl<'a> Case<'a> {
     }
 }
 
+/// The runs that have shown one bug.
+struct Group {
+    identity: String,
+    reports: Vec<Report>,
+}
+
+/// Groups runs by their bugs, in the order in which these first appear.
+fn by_bug(reports: &[Report]) -> Vec<Group> {
+    let mut groups: Vec<Group> = Vec::new();
+    for report in reports {
+        for Failure { identity, .. } in bugs_of(report) {
+            match groups.iter_mut().find(|group| group.identity == *identity) {
+                Some(group) => group.reports.push(report.clone()),
+                None => groups.push(Group { identity: identity.clone(), reports: vec![report.clone()] }),
+            }
+        }
+    }
+    groups
+}
+
+/// The extension of the scenario file for the bug with this index, which ends with `last`.
+fn extension(index: usize, last: &str) -> String {
+    if index == 0 { last.to_owned() } else { format!("{}.{last}", index + 1) }
+}
+
 impl Trial<'_> {
-    /// Reduces a case to the tests that its failure needs, and confirms a failure of these.
-    pub(super) fn blame(&self, case: Case<'_>, mut failed: Vec<Report>, passes_on_host: bool) -> Result<TestStatus> {
+    /// The bugs that these runs have shown. A hang that does not repeat is left out.
+    pub(super) fn blame(&self, case: Case<'_>, failed: &[Report]) -> Result<Vec<Failed>> {
+        let mut bugs = Vec::new();
+        for group in by_bug(failed) {
+            bugs.extend(self.blame_bug(Case { extension: &extension(bugs.len(), "toml"), ..case }, group)?);
+        }
+        Ok(bugs)
+    }
+
+    /// Reduces a case to the tests that a bug needs, and confirms a failure of these.
+    fn blame_bug(&self, case: Case<'_>, group: Group) -> Result<Option<Failed>> {
+        let Group { identity, reports: mut failed } = group;
         let count = failed.len();
-        // A hang may not repeat, so it must not take the place of another failure.
-        let is_hang = |report: &Report| failure_of(report).kind.is_hang();
-        let are_all_hangs = failed.iter().all(is_hang);
-        failed.retain(|report| are_all_hangs || !is_hang(report));
         // A failure without a stall is more convincing than one with a stall.
         if !failed.iter().all(has_stall) {
             failed.retain(|report| !has_stall(report));
         }
         let case = case.with_stall_of(&failed[0]);
 
-        // Whenever a subset of the tests still fails, its failing run replaces `failed`.
+        // Whenever a subset of the tests still has the bug, its failing run replaces `failed`.
         let tests = culprits::find(case.tests, |tests| {
             let mut findings = Findings::default();
-            let goes_on = |findings: &Findings| findings.failed.is_empty() && self.wants_more(findings);
-            self.run_while(&self.task(Case { tests, ..case })?, self.seeds(), &mut findings, goes_on)?;
-            findings.failed.retain(|report| are_all_hangs || !is_hang(report));
-            if findings.failed.is_empty() {
+            let is_found = |findings: &Findings| findings.failed.last().is_some_and(|last| has_bug(last, &identity));
+            let goes_on = |findings: &Findings| !is_found(findings) && self.wants_more(case, findings);
+            self.run_while(&self.task(Case { tests, ..case })?, self.usual_seeds(), &mut findings, goes_on)?;
+            if !is_found(&findings) {
                 return Ok(false);
             }
-            failed = findings.failed;
+            failed = Vec::from_iter(findings.failed.pop());
             Ok(true)
         })?;
         let reduced = Case { tests: &tests, ..case };
         let task = self.task(reduced)?;
 
-        // Prefer a certain failure to a presumed deadlock, and then a run on plain loopback to one with delays.
-        let preference = |report: &Report| (is_presumed_deadlock(report), has_delayed_loopback(&task, report));
-        let report = failed.into_iter().min_by_key(preference).context("a seed has failed")?;
-        let seed = report.seed;
+        // Prefer a run that fails with this bug first, since `replay` and `shrink` go by that. Then prefer a certain
+        // failure to a presumed deadlock, and a run on plain loopback to one with delays.
+        let preference = |report: &Report| {
+            (failure_of(report).identity != identity, is_presumed_deadlock(report), has_delayed_loopback(&task, report))
+        };
         // The search for a subset stops at its first failing seed, so it cannot tell whether other seeds fail without
         // the delays.
-        let needs_link = tests == case.tests && has_delayed_loopback(&task, &report);
+        let needs_link = tests == case.tests && failed.iter().all(|report| has_delayed_loopback(&task, report));
+        let report = failed.into_iter().min_by_key(preference).context("a seed has failed")?;
 
-        let Some(confirmed) = self.confirm(reduced, report, count)? else {
-            return Ok(TestStatus::Unknown(format!("seed {seed}: {}", death::unconfirmed_hang().explanation)));
+        // A deadlock or a data race fails the test even if it needs its stall, but the user should know that it does.
+        let needs_stall =
+            has_stall(&report) && !has_bug(&self.run_once(reduced.without_stall(), report.seed)?, &identity);
+        let confirmed = if needs_stall {
+            self.confirm_shortest_stall(reduced, report, STALL, &identity, count)?
+        } else {
+            self.confirm(reduced, report, &identity, count)?
         };
         let culprits = if case.tests.len() > 1 { tests } else { Vec::new() };
-        Ok(TestStatus::Failed(Box::new(Failed { needs_link, passes_on_host, culprits, ..confirmed })))
+        Ok(confirmed.map(|confirmed| Failed { needs_link, culprits, ..confirmed }))
     }
 
     /// The warning for the runs that have leaked goroutines, if there are any.
     pub(super) fn blame_leak(&self, case: Case<'_>, leaked: &[Report]) -> Result<Option<Failed>> {
         let Some(report) = leaked.iter().min_by_key(|report| has_stall(report)) else { return Ok(None) };
-        self.confirm(Case { extension: "leak.toml", ..case.with_stall_of(report) }, report.clone(), leaked.len())
+        let case = Case { extension: "leak.toml", ..case.with_stall_of(report) };
+        self.confirm(case, report.clone(), &failure_of(report).identity, leaked.len())
     }
 
-    /// Repeats the seeds that need their stalls with an ordinary preemption instead. Returns the first failing run.
-    pub(super) fn fail_with_preemption(&self, case: Case<'_>, stalled: &[Report]) -> Result<Option<Report>> {
+    /// Repeats the seeds that need their stalls with an ordinary preemption instead. Returns the first run that fails
+    /// in the wanted way.
+    pub(super) fn fail_with_preemption(
+        &self,
+        case: Case<'_>,
+        stalled: &[Report],
+        is_wanted: impl Fn(&Report) -> bool,
+    ) -> Result<Option<Report>> {
         let runs = Vec::from_iter(stalled.iter().map(|report| Run { scenario: 0, seed: report.seed }));
         let mut failed = None;
         if !runs.is_empty() {
-            let task = self.task(Case { stall: Some(LONGEST_PREEMPTION), extension: "stall.toml", ..case })?;
+            let task = self.task(Case { stall: Some(LONGEST_PREEMPTION), ..case })?;
             self.batch.run(slice::from_ref(&task), &runs, |_, report| {
-                failed = report.map(|report| *report).filter(has_failed);
+                failed = report.map(|report| *report).filter(&is_wanted);
                 if failed.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             })?;
         }
         Ok(failed)
     }
 
-    /// The warning for the runs that fail only with their stalls, if there are any. It has the shortest stall with
-    /// which one of them still fails: the first that fails with an ordinary preemption too, or else the first of all.
-    pub(super) fn blame_stall(&self, case: Case<'_>, stalled: &[Report]) -> Result<Option<Failed>> {
-        let (mut report, stall) = match (self.fail_with_preemption(case, stalled)?, stalled.first()) {
-            (Some(preempted), _) => (preempted, LONGEST_PREEMPTION),
-            (None, Some(first)) => (first.clone(), STALL),
-            (None, None) => return Ok(None),
-        };
+    /// The bugs of the runs that fail only with their stalls, except for those that are `known` to need none. Each has
+    /// the shortest stall with which one of its runs still fails: the first that fails with an ordinary preemption too,
+    /// or else the first of all.
+    pub(super) fn blame_stalls(&self, case: Case<'_>, stalled: &[Report], known: &[Failed]) -> Result<Vec<Failed>> {
+        let is_new = |group: &Group| known.iter().all(|bug| bug.failure.identity != group.identity);
+        let mut bugs = Vec::new();
+        for Group { identity, reports } in by_bug(stalled).into_iter().filter(is_new) {
+            let case = Case { extension: &extension(bugs.len(), "stall.toml"), ..case };
+            let (report, stall) = match self.fail_with_preemption(case, &reports, |it| has_bug(it, &identity))? {
+                Some(preempted) => (preempted, LONGEST_PREEMPTION),
+                None => (reports[0].clone(), STALL),
+            };
+            bugs.extend(self.confirm_shortest_stall(case, report, stall, &identity, reports.len())?);
+        }
+        Ok(bugs)
+    }
+
+    /// As [`Trial::confirm`], for a run that has the bug with a stall of this length, and not without one.
+    fn confirm_shortest_stall(
+        &self,
+        case: Case<'_>,
+        mut report: Report,
+        stall: Time,
+        identity: &str,
+        count: usize,
+    ) -> Result<Option<Failed>> {
         let lasting = |milliseconds| Time::from_nanos(milliseconds * MILLISECOND);
-        let with = |milliseconds| Case { stall: Some(lasting(milliseconds)), extension: "stall.toml", ..case };
+        let with = |milliseconds| Case { stall: Some(lasting(milliseconds)), ..case };
 
         // Bisect between a length with which the seed passes and one with which it fails, both in milliseconds.
         let (mut passing, mut failing) = (0, stall.nanos() / MILLISECOND);
@@ -141,7 +210,7 @@ impl Trial<'_> {
             // The geometric mean finds a short stall in as few runs as a long one.
             let middle = (passing * failing).isqrt().max(passing + 1);
             let tried = self.run_once(with(middle), report.seed)?;
-            if has_failed(&tried) {
+            if has_bug(&tried, identity) {
                 failing = middle;
                 report = tried;
             } else {
@@ -149,13 +218,13 @@ impl Trial<'_> {
             }
         }
 
-        let confirmed = self.confirm(with(failing), report, stalled.len())?;
+        let confirmed = self.confirm(with(failing), report, identity, count)?;
         Ok(confirmed.map(|failed| Failed { shortest_stall: Some(lasting(failing)), ..failed }))
     }
 
     /// Writes the scenario of a failure that `count` seeds have had, and repeats its run in another process. Returns
     /// `None` for a hang that does not repeat.
-    fn confirm(&self, case: Case<'_>, report: Report, count: usize) -> Result<Option<Failed>> {
+    fn confirm(&self, case: Case<'_>, report: Report, identity: &str, count: usize) -> Result<Option<Failed>> {
         let task = self.task(case)?;
         save(&task)?;
         let replay = task.replay_line(report.seed);
@@ -174,10 +243,14 @@ impl Trial<'_> {
             let help = "it may use `rdrand` or `rdseed`, or a file that has changed";
             ensure!(repeats, "a test failed, but its run is not reproducible; {help}: {replay}");
         }
+        let failure = bugs_of(&report).find(|it| it.identity == identity).context("the run has the bug")?.clone();
         Ok(Some(Failed {
             count,
             report,
+            failure,
+            bundle: None,
             replay,
+            scenario: task.scenario.path().into(),
             variables: case.passed_on(),
             needs_link: false,
             shortest_stall: None,

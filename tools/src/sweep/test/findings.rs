@@ -10,7 +10,7 @@ use crate::sweep::totals::add_excuses;
 
 /// The [`work`] that is charged for starting a run. It is low enough that a trivial test gets all default seeds even
 /// with the smallest budget.
-const WORK_OF_START: u64 = 1_000;
+pub(super) const WORK_OF_START: u64 = 1_000;
 
 /// The runs of one test, by their results.
 #[derive(Default)]
@@ -26,8 +26,14 @@ pub(super) struct Findings {
     pub virtual_ns: u64,
     /// The total [`work`] of the runs.
     pub work: u64,
-    /// Whether some of the requested seeds were not run, for example because the budget of work was used up.
-    pub is_cut: bool,
+    /// The part of it that preceded the first choice of a schedule.
+    pub work_of_starts: u64,
+    /// Whether any run has had a choice of its schedule, has drawn a value, or has generated code.
+    pub has_schedules: bool,
+    pub has_drawn: bool,
+    pub has_generated_code: bool,
+    /// Whether a presumed deadlock has remained with a higher limit.
+    pub is_deadlock_confirmed: bool,
     /// The reports of the seeds that failed.
     pub failed: Vec<Report>,
     /// The reports of the seeds that passed, but leaked goroutines.
@@ -57,6 +63,11 @@ impl Findings {
         self.excuse(Excuse::RetriedRun, usize::from(report.measured.is_retry));
         self.virtual_ns += report.virtual_ns;
         self.work += work(&report);
+        let choices = report.programs.choices;
+        self.has_schedules |= choices.work_before_schedule.is_some();
+        self.work_of_starts += choices.work_before_schedule.unwrap_or(0);
+        self.has_drawn |= choices.has_drawn;
+        self.has_generated_code |= choices.has_generated_code;
         // No timeout of a test excuses a deadlock or a data race, so these count even if they need the stall.
         let kind = report.failure.as_ref().map(|failure| &failure.kind);
         let is_certain = kind.is_some_and(|kind| kind.is_deadlock() || kind.is_sanitizer_report());
@@ -100,6 +111,11 @@ impl Findings {
         }
     }
 
+    /// The number of seeds whose reports are kept, because they have failed or have a warning.
+    pub(super) fn kept(&self) -> usize {
+        self.failed.len() + self.leaked.len() + self.need_stall.len()
+    }
+
     /// Whether a further seed would probably take the whole of `--timeout` too, and show nothing new.
     pub(super) fn is_futile(&self) -> bool {
         self.has_died || self.unknown.is_some()
@@ -120,8 +136,19 @@ fn work(report: &Report) -> u64 {
 }
 
 /// The first failure of a run that has one.
-pub(crate) fn failure_of(report: &Report) -> &Failure {
+pub(super) fn failure_of(report: &Report) -> &Failure {
     report.failure.as_ref().expect("the run has failed")
+}
+
+/// The failures of a run that are bugs of the test. A run has several if several of its subtests fail.
+pub(super) fn bugs_of(report: &Report) -> impl Iterator<Item = &Failure> {
+    let later = report.later_failures.iter().filter(|failure| builtin::is_test_failure(&failure.kind));
+    report.failure.iter().chain(later).filter(|_| report.outcome == Outcome::Fail)
+}
+
+/// Whether a run has shown the bug with this identity.
+pub(super) fn has_bug(report: &Report, identity: &str) -> bool {
+    bugs_of(report).any(|failure| failure.identity == identity)
 }
 
 /// Whether the test itself has passed, even if it has leaked goroutines.

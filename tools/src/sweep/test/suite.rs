@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use builtin::Runner;
-use seedbed::scenario::ScenarioFile;
-use seedbed::{Scenario, Time};
+use seedbed::scenario::{ScenarioFile, WorkloadEntry};
+use seedbed::{Phase, Scenario, Time};
 use toml::{Table, toml};
 
 use crate::base::exit::BadScenarios;
@@ -23,6 +23,10 @@ pub(super) const STALL: Time = Time::from_nanos(1_000_000_000);
 /// The work for which a test may stay blocked while other threads run, before it is presumed to be deadlocked. Work is
 /// counted in events and hits of breakpoints, and this much takes nearly a second of CPU time.
 pub(super) const PATIENCE: u64 = 200_000;
+
+/// The number of seeds that share the start of a command, if that is long. They also share what is drawn by then, such
+/// as Python's hash keys, so the default seeds still have ten samples of that.
+pub(super) const SEEDS_PER_START: i64 = 10;
 
 /// The directories of the host that a test sees, beside its own.
 const SYSTEM_DIRECTORIES: [&str; 2] = ["/etc", "/usr"];
@@ -105,8 +109,10 @@ pub(crate) struct Case<'a> {
     pub patience: Option<u64>,
     /// The length of the stall, unless the seed draws it.
     pub stall: Option<Time>,
-    /// The extension of its scenario file. Each warning has a file of its own.
-    pub extension: &'static str,
+    /// Whether seeds share the start of the test, up to its first choice of a schedule.
+    pub shares_start: bool,
+    /// The extension of its scenario file. Each bug and each warning has a file of its own.
+    pub extension: &'a str,
 }
 
 impl<'a> Case<'a> {
@@ -125,6 +131,7 @@ impl<'a> Case<'a> {
             spin_loops: &[],
             patience: Some(PATIENCE),
             stall: None,
+            shares_start: false,
             extension: "toml",
         }
     }
@@ -196,7 +203,9 @@ impl<'a> Case<'a> {
             network.extend(toml! { delay_loopback = { chance = 0.5 } });
         }
         let (system, run) = (self.system_table()?, self.run_table());
-        let file = ScenarioFile { system, run, network, disk, ..ScenarioFile::default() };
+        let start = || WorkloadEntry { name: builtin::START_OF_TEST.into(), phase: Phase::Setup, ..Default::default() };
+        let workloads = Vec::from_iter(self.shares_start.then(start));
+        let file = ScenarioFile { system, run, network, disk, workloads, ..ScenarioFile::default() };
         Ok(file.to_scenario(&self.path().display().to_string()).map_err(BadScenarios::from)?)
     }
 
@@ -237,23 +246,23 @@ impl<'a> Case<'a> {
             schedule = { one_of = ["random", "random", "pct"] }
             wake_jitter = { one_of = ["20us", "100us", "1ms"] }
             event_budget = 1_000_000_000
+            // A loop that takes a lock would hang with the seeds that gave it no breakpoint.
+            breakpoints = 1.0
         };
 
-        // Cargo's tests are built with counted atomics, which are cheaper than breakpoints. The others get a breakpoint
-        // at every atomic instruction, since a loop that takes a lock must not hang with some seeds. Breakpoints at
-        // loads and stores divert preemptions from the locks, so some seeds have none. Go has more such seeds, because
-        // its race detector finds most of the bugs that these breakpoints would.
+        // Breakpoints at loads and stores divert preemptions from the locks, so some seeds have none. Go has more such
+        // seeds, because its race detector finds most of the bugs that these breakpoints would. Rust needs none, since
+        // its atomic loads and stores are counted.
         run.extend(match self.suite.runner {
             Runner::Cargo => Table::new(),
-            Runner::Go => toml! {
-                breakpoints = 1.0
-                memory_breakpoints = { one_of = [0, 0, 0.2, 1] }
-            },
-            Runner::Command => toml! {
-                breakpoints = 1.0
-                memory_breakpoints = { one_of = [0, 0.2, 1, 1] }
-            },
+            Runner::Go => toml! { memory_breakpoints = { one_of = [0, 0, 0.2, 1] } },
+            // A long start is mostly that of an interpreter, whose threads switch only at these breakpoints.
+            Runner::Command if self.shares_start => toml! { memory_breakpoints = 1 },
+            Runner::Command => toml! { memory_breakpoints = { one_of = [0, 0.2, 1, 1] } },
         });
+        if self.shares_start {
+            run.insert("seeds_per_setup".to_owned(), SEEDS_PER_START.into());
+        }
 
         let length = self.stall.unwrap_or(STALL).to_string();
         run.extend(match self.stall {

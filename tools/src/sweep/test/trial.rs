@@ -1,4 +1,4 @@
-//! Runs one test with many seeds, and decides its status.
+//! Runs one test with many seeds, a round at a time, and decides its status.
 //!
 //! A single run often cannot tell a bug from something harmless, so some results lead to further runs:
 //!
@@ -16,14 +16,14 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use builtin::{OutputPart, OutputParts};
+use builtin::{OutputPart, OutputParts, Runner};
 use seedbed::system::{Excuse, Excuses};
 use seedbed::trace::{Kind, Payload, Record, Recorder};
 use seedbed::{Failure, FailureKind, Outcome, ProcessEnd, ProgramFailure, Report, RunOptions};
 
 use super::blame::{Failed, save};
-use super::findings::{Findings, failure_of, is_presumed_deadlock};
-use super::suite::{Case, PATIENCE};
+use super::findings::{Findings, WORK_OF_START, failure_of, has_failed, is_presumed_deadlock};
+use super::suite::{Case, PATIENCE, SEEDS_PER_START};
 use crate::base::exit::{BadInput, BadScenarios};
 use crate::base::{output, text};
 use crate::catalog::registry::Registry;
@@ -45,8 +45,15 @@ const WORK_OF_TEST: RangeInclusive<u64> = 200_000..=2_500_000;
 /// used up its work, the lower number suffices.
 const RUNS_FOR_UNSUPPORTED: RangeInclusive<usize> = 5..=20;
 
-/// After this much real time, the user is told why a test takes long.
-const SLOW: Duration = Duration::from_secs(30);
+/// The number of seeds of a test in which they have had nothing to vary. It is more than one, because even such a test
+/// sees the number of processors and the time.
+const SEEDS_WITHOUT_CHOICE: usize = 3;
+
+/// The number of different starts that the default seeds have if they share them.
+const STARTS: usize = SEEDS as usize / SEEDS_PER_START as usize;
+
+/// The number of seeds that a test has had after each of the first rounds. Each later round has [`SEEDS`] more.
+const SEEDS_OF_ROUNDS: [u64; 4] = [SEEDS_WITHOUT_CHOICE as u64, 10, 30, SEEDS];
 
 /// The most loops of one test that are given breakpoints after a hang. Finding each takes `--timeout`.
 const MAX_SPIN_LOOPS: usize = 4;
@@ -66,15 +73,18 @@ pub(crate) enum TestStatus {
     NoHarness,
     /// A limit has prevented a verdict, or the simulator may have caused all failures. The text says which.
     Unknown(String),
-    Failed(Box<Failed>),
+    /// This many seeds have failed, with these bugs. There is at least one.
+    Failed {
+        seeds: usize,
+        bugs: Vec<Failed>,
+    },
 }
 
 /// A test with its status.
 pub(crate) struct Tried {
     pub name: String,
     pub status: TestStatus,
-    /// The warnings for a failure that needs a stall, and for leaked goroutines. They are not investigated if the test
-    /// has an ordinary failure.
+    /// The warnings for a failure that needs a stall, and for leaked goroutines.
     pub warnings: Vec<Failed>,
     /// The number of seeds that were run, and the sum of their virtual times in nanoseconds.
     pub runs: usize,
@@ -82,6 +92,11 @@ pub(crate) struct Tried {
     pub took: Duration,
     /// Whether it had fewer seeds than the default, since its runs do much work.
     pub is_cut: bool,
+    /// Whether the seeds had several schedules to choose from, or anything else.
+    pub has_schedules: bool,
+    pub has_choices: bool,
+    /// Whether it has generated code, in which no thread is preempted.
+    pub has_generated_code: bool,
     /// What one run has printed, if that was asked for.
     pub output: String,
     pub excuses: Excuses,
@@ -98,9 +113,30 @@ impl Tried {
             virtual_ns: 0,
             took: Duration::ZERO,
             is_cut: false,
+            has_schedules: false,
+            has_choices: true,
+            has_generated_code: false,
             output: String::new(),
             excuses: Excuses::new(),
         }
+    }
+}
+
+/// A test whose seeds are being run.
+pub(crate) struct Search<'a> {
+    case: Case<'a>,
+    /// The loops that the findings were made with.
+    spin_loops: Vec<String>,
+    findings: Findings,
+    /// The number of rounds that it has had, and their real time.
+    rounds: usize,
+    took: Duration,
+}
+
+impl Search<'_> {
+    /// Whether a seed has failed so far.
+    pub(crate) fn has_failed(&self) -> bool {
+        !self.findings.failed.is_empty()
     }
 }
 
@@ -108,34 +144,92 @@ impl Tried {
 pub(crate) struct Trial<'a> {
     pub registry: &'a Registry<'a>,
     pub batch: &'a Batch,
-    /// The value of `--seeds`. Without it, a test gets up to [`SEEDS`] seeds, until its share of [`WORK_OF_SUITE`] is
-    /// used up.
+    /// The value of `--seeds`. Without it and without a deadline, a test gets up to [`SEEDS`] seeds, until its share of
+    /// [`WORK_OF_SUITE`] is used up.
     pub seeds: Option<Range<u64>>,
+    /// The time after which a test that has had a seed gets no further one.
+    pub deadline: Option<Instant>,
     pub wants_output: bool,
     /// Whether a warning fails its test.
     pub is_strict: bool,
     /// The number of cases that share the work.
     pub cases: usize,
+    /// Is told of each seed that has been run.
+    pub on_run: &'a dyn Fn(Outcome),
 }
 
 impl<'a> Trial<'a> {
-    /// The same trial, with the work of a suite divided among `cases` cases.
-    pub(crate) fn shared_by(&self, cases: usize) -> Trial<'a> {
-        Trial { seeds: self.seeds.clone(), cases, ..*self }
-    }
-
-    /// Runs a case with all seeds. The scenario of one that fails is written to its file.
+    /// Builds the executable of a case, unless this process has done so.
     ///
     /// # Errors
     ///
-    /// If the executable cannot be built, a run cannot be made, or a failure does not repeat.
-    pub(crate) fn run(&self, case: Case<'_>) -> Result<Tried> {
+    /// If it cannot be built.
+    pub(crate) fn build(&self, case: Case<'_>) -> Result<()> {
         executable(&self.task(case)?)?;
-        output::prepare_directory(&case.suite.scenarios)?;
+        output::prepare_directory(&case.suite.scenarios)
+    }
 
+    /// Begins the search in a case that has been built. The first run of a command shows whether seeds should share its
+    /// start. A Go test must not, since its runtime seeds all random choices at its start, and a Rust test starts at
+    /// once.
+    ///
+    /// # Errors
+    ///
+    /// If a run cannot be made.
+    pub(crate) fn begin<'c>(&self, case: Case<'c>) -> Result<Search<'c>> {
         let began = Instant::now();
-        let (spin_loops, mut findings) = self.run_through_spin_loops(case)?;
+        let mut search =
+            Search { case, spin_loops: Vec::new(), findings: Findings::default(), rounds: 0, took: Duration::ZERO };
+        let seeds = self.seeds();
+        if case.suite.runner == Runner::Command && seeds.end - seeds.start > 1 {
+            let report = self.run_once(case, seeds.start)?;
+            let has_long_start = report.programs.choices.work_before_schedule.is_some_and(|work| work > WORK_OF_START);
+            if has_long_start {
+                search.case.shares_start = true;
+            } else {
+                (self.on_run)(report.outcome);
+                search.findings.add(report);
+            }
+        }
+        search.took = began.elapsed();
+        Ok(search)
+    }
+
+    /// Runs the next round of seeds. Returns whether the test wants another.
+    ///
+    /// # Errors
+    ///
+    /// If a run cannot be made.
+    pub(crate) fn advance(&self, search: &mut Search<'_>) -> Result<bool> {
+        let began = Instant::now();
+        // A single test has no reason to pause.
+        let round = search.rounds + if self.cases == 1 { SEEDS_OF_ROUNDS.len() - 1 } else { 0 };
+        self.run_through_spin_loops(search, round)?;
+        search.rounds += 1;
+        search.took += began.elapsed();
+        let Search { case, findings, .. } = search;
+        Ok(!self.rest(findings).is_empty() && !findings.is_futile() && self.wants_more(*case, findings))
+    }
+
+    /// Decides the status of a test after its last round. The scenario of each bug is written to a file.
+    ///
+    /// # Errors
+    ///
+    /// If a run cannot be made, or a failure does not repeat.
+    pub(crate) fn conclude(&self, search: Search<'_>) -> Result<Tried> {
+        let began = Instant::now();
+        let Search { case, spin_loops, mut findings, took, .. } = search;
         let mut case = Case { spin_loops: &spin_loops, ..case };
+        findings.excuse(Excuse::SpinLoop, spin_loops.len());
+        let has_choices = has_choices(case, &findings);
+        let is_cut =
+            has_choices && (self.seeds.is_some() || self.deadline.is_none()) && !self.rest(&findings).is_empty();
+
+        let next = self.rest(&findings).start;
+        let further = next..next.saturating_add(*RUNS_FOR_UNSUPPORTED.end() as u64);
+        let unstalled = &self.task(case.without_stall())?;
+        self.run_while(unstalled, further, &mut findings, |findings| self.needs_more_evidence(findings))?;
+
         // What was found beyond the limit repeats only without it, whereas a presumed deadlock needs the limit.
         if findings.excuses.contains_key(&Excuse::LongWait) {
             let is_only_presumed = !findings.failed.is_empty() && findings.failed.iter().all(is_presumed_deadlock);
@@ -146,7 +240,7 @@ impl<'a> Trial<'a> {
         }
 
         let (status, warnings) = self.decide(case, &mut findings)?;
-        let Findings { runs, virtual_ns, is_cut, excuses, .. } = findings;
+        let Findings { runs, virtual_ns, has_schedules, has_generated_code, excuses, .. } = findings;
         let shows_output = self.wants_output && matches!(status, TestStatus::Passed | TestStatus::Ignored);
         let output =
             if shows_output { output(&self.task(case.without_stall())?, self.seeds().start)? } else { String::new() };
@@ -156,8 +250,11 @@ impl<'a> Trial<'a> {
             warnings,
             runs,
             virtual_ns,
-            took: began.elapsed(),
+            took: took + began.elapsed(),
             is_cut,
+            has_schedules,
+            has_choices,
+            has_generated_code,
             output,
             excuses,
         })
@@ -172,10 +269,13 @@ impl<'a> Trial<'a> {
         let patient = Case { patience: usually_passes_quickly.then_some(8 * PATIENCE), ..case };
         let is_stuck = |kind: &FailureKind| kind.is_deadlock() || kind.is_liveness() || kind.is_limit();
         let mut has_refuted = false;
-        while let Some(at) = findings.failed.iter().position(is_presumed_deadlock) {
+        while let Some(at) = findings.failed.iter().position(is_presumed_deadlock)
+            && !findings.is_deadlock_confirmed
+        {
             let presumed = &findings.failed[at];
             let again = self.run_once(patient.with_stall_of(presumed), presumed.seed)?;
             if again.failure.as_ref().is_some_and(|failure| is_stuck(&failure.kind)) {
+                findings.is_deadlock_confirmed = true;
                 return Ok(false);
             }
             has_refuted = true;
@@ -193,40 +293,52 @@ impl<'a> Trial<'a> {
         self.batch.with_runner(slice::from_ref(&self.task(case)?), |runner| Ok(*worker::report(runner, run)?))
     }
 
-    /// Runs the seeds. After a hang in a loop that may be waiting for another thread, it runs them again with a
-    /// breakpoint in that loop. Returns the loops that the findings were made with.
-    fn run_through_spin_loops(&self, case: Case<'_>) -> Result<(Vec<String>, Findings)> {
-        let run = |spin_loops: &[String]| self.run_seeds(Case { spin_loops, ..case });
-        let mut loops = Vec::new();
-        let mut findings = run(&[])?;
+    /// Runs the seeds up to the end of a round. After a hang in a loop that may be waiting for another thread, it
+    /// begins again with a breakpoint in that loop.
+    fn run_through_spin_loops(&self, search: &mut Search<'_>, round: usize) -> Result<()> {
+        let Search { case, spin_loops: loops, findings, .. } = search;
+        let case = *case;
+        self.run_seeds(Case { spin_loops: loops, ..case }, round, findings)?;
         while let Some(site) = findings.failed.iter().find_map(|report| spin_loop(failure_of(report)))
             && loops.len() < MAX_SPIN_LOOPS
         {
             // A breakpoint changes the runs of all seeds, so it could hide what another seed has found.
             let is_other = |report: &Report| spin_loop(failure_of(report)).is_none();
-            let so_far = Case { spin_loops: &loops, ..case };
+            let so_far = Case { spin_loops: loops, ..case };
             if findings.failed.iter().any(is_other)
-                || self.fail_with_preemption(so_far, &findings.need_stall)?.is_some()
+                || self.fail_with_preemption(so_far, &findings.need_stall, has_failed)?.is_some()
             {
                 findings.failed.retain(is_other);
                 findings.excuse(Excuse::SpinLoop, 1);
                 break;
             }
             let more = [loops.clone(), vec![site]].concat();
-            let again = run(&more)?;
+            let mut again = Findings::default();
+            self.run_seeds(Case { spin_loops: &more, ..case }, round, &mut again)?;
             // A loop that still does not end is best described by its hang.
             if again.unknown.is_some() {
                 break;
             }
-            loops = more;
-            findings = again;
+            *loops = more;
+            *findings = again;
         }
-        findings.excuse(Excuse::SpinLoop, loops.len());
-        Ok((loops, findings))
+        Ok(())
     }
 
-    pub(super) fn seeds(&self) -> Range<u64> {
+    /// The seeds that a test may get.
+    fn seeds(&self) -> Range<u64> {
+        if self.seeds.is_none() && self.deadline.is_some() { 0..u64::MAX } else { self.usual_seeds() }
+    }
+
+    /// The same without a deadline.
+    pub(super) fn usual_seeds(&self) -> Range<u64> {
         self.seeds.clone().unwrap_or(0..SEEDS)
+    }
+
+    /// The seeds that have not been run yet.
+    fn rest(&self, findings: &Findings) -> Range<u64> {
+        let seeds = self.seeds();
+        seeds.start + findings.runs as u64..seeds.end
     }
 
     pub(super) fn task(&self, case: Case<'_>) -> Result<Task<'a>> {
@@ -241,16 +353,29 @@ impl<'a> Trial<'a> {
         (WORK_OF_SUITE / self.cases.max(1) as u64).clamp(*WORK_OF_TEST.start(), *WORK_OF_TEST.end())
     }
 
-    /// Whether the next of the requested seeds is to be run.
-    pub(super) fn wants_more(&self, findings: &Findings) -> bool {
-        let is_affordable = findings.work < self.budget();
+    /// Whether the next of the requested seeds is to be run, in this round or a later one.
+    pub(super) fn wants_more(&self, case: Case<'_>, findings: &Findings) -> bool {
+        let starts = if case.shares_start { findings.work_of_starts } else { 0 };
+        let saved = starts - starts / SEEDS_PER_START as u64;
+        let is_affordable = findings.work < self.budget() + saved;
         if findings.has_timed_out {
             // The test has failed. What remains to be seen is whether any seed passes.
             findings.passed == 0 && findings.runs < *RUNS_FOR_UNSUPPORTED.end() && is_affordable
         } else if findings.passed == 0 && findings.failed.iter().any(is_presumed_deadlock) {
             findings.runs < RUNS_FOR_PRESUMPTION
+        } else if findings.runs > 0 && self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+            false
+        } else if self.seeds.is_some() {
+            true
+        } else if !has_choices(case, findings) {
+            findings.runs < SEEDS_WITHOUT_CHOICE
+        } else if self.deadline.is_some() {
+            // More failures would add nothing but memory.
+            findings.kept() < SEEDS as usize
+        } else if has_only_a_long_start(case, findings) {
+            findings.runs < STARTS && is_affordable
         } else {
-            self.seeds.is_some() || is_affordable
+            is_affordable
         }
     }
 
@@ -262,26 +387,23 @@ impl<'a> Trial<'a> {
         findings.may_be_unsupported() && findings.runs < *needed
     }
 
-    /// Runs the seeds of a case, as far as they are needed.
-    fn run_seeds(&self, case: Case<'_>) -> Result<Findings> {
-        let seeds = self.seeds();
+    /// Runs the seeds of a case up to the end of a round, as far as they are needed.
+    fn run_seeds(&self, case: Case<'_>, round: usize, findings: &mut Findings) -> Result<()> {
+        let later = || SEEDS * (round + 2 - SEEDS_OF_ROUNDS.len()) as u64;
+        let end = self.seeds().start.saturating_add(SEEDS_OF_ROUNDS.get(round).copied().unwrap_or_else(later));
+        // Before a deadline the tests share the time, so one with long runs must not have as many as the others.
+        let share = if self.deadline.is_some() { WORK_OF_TEST.start() * (round as u64 + 1) } else { u64::MAX };
+        let goes_on =
+            |findings: &Findings| (self.cases == 1 || findings.work < share) && self.wants_more(case, findings);
         let task = &self.task(case)?;
-        let mut findings = Findings::default();
         loop {
-            let rest = seeds.start + findings.runs as u64..seeds.end;
-            self.run_while(task, rest, &mut findings, |findings| self.wants_more(findings))?;
-            self.repeat_without_stalls(case, &mut findings)?;
-            if !self.refute_deadlocks(case, &mut findings)? {
-                break;
+            let rest = self.rest(findings);
+            self.run_while(task, rest.start..rest.end.min(end), findings, goes_on)?;
+            self.repeat_without_stalls(case, findings)?;
+            if !self.refute_deadlocks(case, findings)? {
+                return Ok(());
             }
         }
-        let next = seeds.start + findings.runs as u64;
-        findings.is_cut = next < seeds.end;
-
-        let further = next..next.saturating_add(*RUNS_FOR_UNSUPPORTED.end() as u64);
-        let unstalled = &self.task(case.without_stall())?;
-        self.run_while(unstalled, further, &mut findings, |findings| self.needs_more_evidence(findings))?;
-        Ok(findings)
     }
 
     /// Repeats each seed that has failed after a stall, to learn whether the failure remains without that.
@@ -314,38 +436,40 @@ impl<'a> Trial<'a> {
             return Ok(());
         }
         let runs: Vec<Run> = seeds.map(|seed| Run { scenario: 0, seed }).collect();
-        let began = Instant::now();
-        // The note on a slow test is printed at most once, and only if the user has not chosen the seeds.
-        let mut may_print_note = self.seeds.is_none();
         self.batch.run(slice::from_ref(task), &runs, |_, report| {
-            findings.add(*report.expect("the scenario is valid"));
-            if may_print_note && began.elapsed() > SLOW {
-                may_print_note = false;
-                let runs = text::count(findings.runs as u64, "seed");
-                let note = format!("note: a test took over {}s for {runs}; --seeds sets a limit\n", SLOW.as_secs());
-                self.batch.observer.say(&note);
-            }
+            let report = *report.expect("the scenario is valid");
+            (self.on_run)(report.outcome);
+            findings.add(report);
             if goes_on(findings) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })
     }
 
     /// Decides what the findings mean for the test, and returns its status with its warnings.
     fn decide(&self, case: Case<'_>, findings: &mut Findings) -> Result<(TestStatus, Vec<Failed>)> {
-        if !findings.failed.is_empty() {
-            return Ok((self.judge_failures(case, findings)?, Vec::new()));
+        let mut seeds = findings.failed.len();
+        let mut bugs = Vec::new();
+        if seeds > 0 {
+            match self.judge_failures(case, findings)? {
+                TestStatus::Failed { bugs: found, .. } => bugs = found,
+                unknown => return Ok((unknown, Vec::new())),
+            }
         }
 
-        let stall = self.blame_stall(case, &findings.need_stall)?;
-        let leak = self.blame_leak(case, &findings.leaked)?;
-        if !self.is_strict {
-            let long_stall = stall.as_ref().filter(|stall| !stall.needs_only_a_preemption());
-            findings.excuse(Excuse::LongStall, long_stall.map_or(0, |stall| stall.count));
-            findings.excuse(Excuse::LeakedGoroutines, findings.leaked.len());
+        let mut warnings = self.blame_stalls(case, &findings.need_stall, &bugs)?;
+        // A test that fails has no reason to clean up.
+        if bugs.is_empty() {
+            warnings.extend(self.blame_leak(case, &findings.leaked)?);
         }
-        let mut warnings: Vec<Failed> = stall.into_iter().chain(leak).collect();
-        if warnings.first().is_some_and(|first| self.is_strict || first.needs_only_a_preemption()) {
-            let failure = warnings.remove(0);
-            return Ok((TestStatus::Failed(Box::new(failure)), warnings));
+        for bug in warnings.extract_if(.., |warning| self.is_strict || warning.needs_only_a_preemption()) {
+            seeds = (seeds + bug.count).min(findings.runs);
+            bugs.push(bug);
+        }
+        for warning in &warnings {
+            let excuse = if warning.shortest_stall.is_some() { Excuse::LongStall } else { Excuse::LeakedGoroutines };
+            findings.excuse(excuse, warning.count);
+        }
+        if !bugs.is_empty() {
+            return Ok((TestStatus::Failed { seeds, bugs }, warnings));
         }
 
         let status = match findings.unknown.take() {
@@ -369,6 +493,9 @@ impl<'a> Trial<'a> {
             ));
         }
 
+        // This comes first, because a run on the host may change files that the failing runs have read.
+        let mut bugs = self.blame(case, &failed)?;
+
         // If no seed has passed, only a run on the host can tell a bug from a shortcoming of the simulator. That run is
         // omitted if a sanitizer has seen the bug itself, since the host might miss it, and if the test has helpers,
         // which are in place only in the simulator.
@@ -379,6 +506,8 @@ impl<'a> Trial<'a> {
         // This is `None` if the run on the host has timed out. Omitting that run has the same effect as its failure.
         let passes_on_host = if runs_on_host {
             self.batch.observer.say(&format!("no seed passed, so `{}` is run once on the host\n", case.name()));
+            // The workers would keep the files as they were before.
+            self.batch.end_idle_workers();
             case.passes_on_host(&executable(task)?, limit)?
         } else {
             Some(false)
@@ -390,9 +519,16 @@ impl<'a> Trial<'a> {
             return Ok(TestStatus::Unknown(format!("seed {}: {why}", first.seed)));
         }
         if !may_be_unsupported || passes_on_host == Some(false) {
-            let status = self.blame(case, failed, passes_on_host == Some(true))?;
-            findings.excuse(Excuse::UnrepeatedHang, usize::from(matches!(status, TestStatus::Unknown(_))));
-            return Ok(status);
+            if bugs.is_empty() {
+                findings.excuse(Excuse::UnrepeatedHang, 1);
+                return Ok(TestStatus::Unknown(format!(
+                    "seed {}: {}",
+                    first.seed,
+                    death::unconfirmed_hang().explanation
+                )));
+            }
+            bugs.iter_mut().for_each(|bug| bug.passes_on_host = passes_on_host == Some(true));
+            return Ok(TestStatus::Failed { seeds: failed.len(), bugs });
         }
 
         // Every seed has failed after a declined request, and the test does not fail on the host.
@@ -409,6 +545,21 @@ impl<'a> Trial<'a> {
             task.replay_line(first.seed)
         )))
     }
+}
+
+/// Whether further seeds could give a test another run. The runtime of any command may have drawn something, and a run
+/// that has not passed may have ended before the test's first choice.
+fn has_choices(case: Case<'_>, findings: &Findings) -> bool {
+    let has_ended_normally = findings.passed + findings.skipped == findings.runs;
+    findings.has_schedules || findings.has_drawn || !has_ended_normally || case.suite.runner == Runner::Command
+}
+
+/// Whether a command ends before its first choice of a schedule, after so much work that seeds would share that start.
+/// The seeds of one start would then all have the same run.
+fn has_only_a_long_start(case: Case<'_>, findings: &Findings) -> bool {
+    // Each run is charged `WORK_OF_START` beside its own work.
+    let is_long = findings.work > 2 * WORK_OF_START * findings.runs as u64;
+    case.suite.runner == Runner::Command && !findings.has_schedules && is_long
 }
 
 /// Builds the executable of a test and its helpers, unless this process has done so, and returns the path of the

@@ -68,34 +68,13 @@ impl Bundles {
     }
 
     fn write_all(&self, summary: &mut Summary, subjects: &[Subject<'_>], batch: &Batch) -> Result<()> {
-        let shrinks = self.shrinks && !summary.interrupted;
+        let may_shrink = !summary.interrupted;
         for failure in &mut summary.failures {
             let Some(subject) = subject_of(failure, subjects) else { continue };
-            let place = self.directory.join(name(failure));
-            let mut shrunk = None;
-            if shrinks && failure.shrink().is_some() {
-                match minimal(subject, failure.seed, batch, &place.join(MINIMAL)) {
-                    Ok(found) => shrunk = Some(found),
-                    Err(why) => batch.observer.say(&format!("not shrunk: {why:#}\n")),
-                }
-            }
-            let (minimal_scenario, replay) = shrunk.unzip();
-            failure.minimal = replay;
-
-            let written = bundle(&self.directory, &place, failure, subject, batch, minimal_scenario.as_deref());
-            if written.is_err() {
-                // The summary must not offer a command for a file that was not written.
-                failure.minimal = None;
-            }
-            let note = written.with_context(|| format!("cannot write the bundle `{}`", place.display()))?;
+            summary.errors.extend(self.write_one(failure, subject, batch, may_shrink)?);
             if batch.stop.is_interrupted() {
-                failure.minimal = None;
                 return Ok(());
             }
-            if let Some(note) = note {
-                summary.errors.push(format!("{}: {note}", place.display()));
-            }
-            failure.bundle = Some(place.display().to_string());
         }
 
         // An early bundle that has not been replaced by now belongs to a failure that is not in the final summary.
@@ -106,6 +85,40 @@ impl Bundles {
             }
         }
         Ok(())
+    }
+
+    /// Writes the bundle of one failure, and records its path there. Returns a message if the run did not repeat.
+    ///
+    /// # Errors
+    ///
+    /// If the bundle cannot be written.
+    pub(crate) fn write_one(
+        &self,
+        failure: &mut Failure,
+        subject: &Subject<'_>,
+        batch: &Batch,
+        may_shrink: bool,
+    ) -> Result<Option<String>> {
+        let place = self.directory.join(name(failure));
+        let mut shrunk = None;
+        if self.shrinks && may_shrink && failure.shrink().is_some() {
+            match minimal(subject, failure.seed, batch, &place.join(MINIMAL)) {
+                Ok(found) => shrunk = Some(found),
+                Err(why) => batch.observer.say(&format!("not shrunk: {why:#}\n")),
+            }
+        }
+        let (minimal_scenario, replay) = shrunk.unzip();
+        failure.minimal = replay;
+
+        let written = bundle(&self.directory, &place, failure, subject, batch, minimal_scenario.as_deref());
+        if written.is_err() || batch.stop.is_interrupted() {
+            // The summary must not offer a command for a file that was not written.
+            failure.minimal = None;
+        } else {
+            failure.bundle = Some(place.display().to_string());
+        }
+        let note = written.with_context(|| format!("cannot write the bundle `{}`", place.display()))?;
+        Ok(note.map(|note| format!("{}: {note}", place.display())))
     }
 
     /// Writes a preliminary bundle while the sweep is still running, at most once for each failure. The first version
