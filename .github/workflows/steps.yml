@@ -60,6 +60,7 @@ jobs:
           - programs_panics
           - programs_maelstrom
           - programs_digests
+          - races
           - existing_tests
           - existing_go_tests
           - workflows

@@ -37,6 +37,8 @@ mod test;
 mod test_go;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod test_rows;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod test_search;
 mod throughput;
 mod trends;
 

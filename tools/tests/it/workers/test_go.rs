@@ -68,9 +68,49 @@ fn locks_count_as_work() {
     let module = Module::new();
     let test = "package busy
         import (\"sync\"; \"testing\")
-        func TestLocks(*testing.T) { var m sync.Mutex; for n := 0; n < 200000; n++ { m.Lock(); m.Unlock() } }";
+        func TestLocks(t *testing.T) {
+            t.Parallel(); var m sync.Mutex; for n := 0; n < 200000; n++ { m.Lock(); m.Unlock() }
+        }";
     fs::write(module.0.path().join("busy/busy_test.go"), test).unwrap();
     assert_has(&module.dst("test ./busy", 0), &["1 passed (7 runs, "]);
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn only_a_test_without_choices_gets_few_seeds() {
+    let module = Module::new();
+    let test = r#"package busy
+        import ("context"; "testing"; "time")
+        var table = map[int]int{1: 1, 2: 2}
+        func TestFixed(t *testing.T) { t.Run("a", func(t *testing.T) { t.Log(table[1]) }) }
+        func TestGoroutine(*testing.T) { go func() {}() }
+        func TestParallel(t *testing.T) { t.Run("a", func(t *testing.T) { t.Parallel() }) }
+        func TestOrder(t *testing.T) { for key := range table { t.Log(key) } }
+        func TestTimer(*testing.T) { it, _ := context.WithTimeout(context.TODO(), time.Second); <-it.Done() }"#;
+    fs::write(module.0.path().join("busy/busy_test.go"), test).unwrap();
+    assert_has(&module.dst("test ./busy", 0), &["5 passed (403 runs, "]);
+}
+
+#[test]
+#[ignore = "needs Go: .ci/run programs_go"]
+fn failing_subtests_and_a_deadlock_after_a_stall_are_bugs_of_their_own() {
+    let module = Module::new();
+    let test = r#"package busy
+        import ("testing"; "time")
+        func TestAll(t *testing.T) {
+            started := make(chan bool, 1)
+            go func() { started <- true }()
+            time.Sleep(300 * time.Millisecond)
+            if len(started) == 0 { select {} }
+            t.Run("a", func(t *testing.T) { t.Error("the first message") })
+            t.Run("b", func(t *testing.T) { t.Error("the second message") })
+            t.Run("c", func(t *testing.T) { for n := 0; n < 300; n++ { t.Log("noise") } })
+        }"#;
+    fs::write(module.0.path().join("busy/busy_test.go"), test).unwrap();
+    let printed = module.dst("test ./busy -count 200", 1);
+    assert_has(&printed, &["bug 3 of 3", "the first message", "the second message", "is deadlocked"]);
+    assert_eq!(printed.matches("only if a thread stalls").count(), 1, "{printed}");
+    assert!(!printed.contains("noise"), "{printed}");
 }
 
 #[test]

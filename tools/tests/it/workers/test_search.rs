@@ -1,0 +1,149 @@
+//! How `dst test` spends its seeds, which races they reach, and how it tells bugs apart.
+//!
+//! The ignored tests are run by `.ci/run races`.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+use tempfile::TempDir;
+
+use super::test::{command, failed_run, run};
+use crate::dst::assert_has;
+
+/// A directory with these files, all of which are executable.
+fn project(files: &[(&str, &str)]) -> TempDir {
+    let directory = tempfile::tempdir().unwrap();
+    for (name, text) in files {
+        let path = directory.path().join(name);
+        fs::write(&path, text).and_then(|()| fs::set_permissions(&path, fs::Permissions::from_mode(0o755))).unwrap();
+    }
+    directory
+}
+
+fn package(source: &str) -> TempDir {
+    let manifest = "package = { name = 'search', edition = '2024' }\nlib.path = 'lib.rs'\n[workspace]\n";
+    project(&[("Cargo.toml", manifest), ("lib.rs", source)])
+}
+
+#[track_caller]
+fn dst(directory: impl AsRef<Path>, line: &str, code: i32) -> String {
+    run(command(line).current_dir(directory), code)
+}
+
+#[test]
+fn each_bug_of_a_test_has_its_replay_line_and_its_bundle() {
+    let package = package(
+        r#"#[test] fn draws() {
+            let drawn = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), 0);
+            assert!(drawn % 3 != 0, "no remainder in {drawn}");
+            assert!(drawn % 3 != 1, "some remainder in {drawn}");
+        }"#,
+    );
+    let printed = dst(&package, "test --seeds 30 --bundles bugs --no-shrink", 1);
+    assert_has(&printed, &["bug 1 of 2, ", "bug 2 of 2, "]);
+    for message in ["no remainder", "some remainder"] {
+        let (scenario, seed) = failed_run(printed.split_once(message).unwrap().1);
+        assert_has(&dst(&package, &format!("replay {scenario} {seed}"), 1), &[message]);
+    }
+    let bundles = Vec::from_iter(printed.lines().filter_map(|line| line.strip_prefix("its bundle is ")));
+    assert_ne!(bundles[0], bundles[1]);
+    assert!(bundles.iter().all(|bundle| package.path().join(bundle).join("frozen.toml").exists()));
+}
+
+#[test]
+fn seeds_go_to_the_tests_that_have_choices() {
+    let package = package(
+        "#[test] fn fixed() {}
+        #[test] fn starts_a_thread() { std::thread::spawn(|| {}).join().unwrap() }",
+    );
+    assert_has(&dst(&package, "test", 0), &["(103 runs, ", "nothing to vary in 1 test", "weak memory orderings"]);
+    assert_has(&dst(&package, "test --for 1us", 0), &["2 passed", "(2 runs, "]);
+    assert_has(&dst(&package, "test fixed --for 1h", 0), &["(3 runs, "]);
+}
+
+#[test]
+fn a_rust_thread_is_preempted_between_an_atomic_and_a_plain_store() {
+    let package = package(
+        r#"use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+        static IS_READY: AtomicBool = AtomicBool::new(false);
+        static mut VALUE: u8 = 0;
+        #[test] fn publishes() {
+            std::thread::spawn(|| { IS_READY.store(true, SeqCst); unsafe { VALUE = 1 } });
+            while !IS_READY.load(SeqCst) { std::thread::sleep(std::time::Duration::from_micros(50)) }
+            assert!(unsafe { VALUE } == 1, "published too early");
+        }"#,
+    );
+    assert_has(&dst(&package, "test", 1), &["published too early"]);
+}
+
+#[test]
+fn a_script_sees_the_installation_of_its_interpreter() {
+    let installation = project(&[]);
+    let interpreter = installation.path().join("shell");
+    fs::copy("/bin/sh", &interpreter).unwrap();
+    let project = project(&[("check", &format!("#!{}\necho checked\n", interpreter.display()))]);
+    assert_has(&dst(&project, "test --seeds 2 -- ./check", 0), &["checked\n"]);
+}
+
+#[test]
+fn a_seed_that_shares_a_long_start_replays_on_its_own() {
+    let start = "n=0; while [ $n -lt 1500 ]; do n=$((n + 1)); echo $n; done >numbers\n";
+    let flaky = format!("{start}byte=$(od -An -N1 -tu1 /dev/urandom); echo drew $byte; [ $byte -lt 128 ]");
+    let project = project(&[("flaky", &flaky)]);
+    let printed = dst(&project, "test --seeds 20 -- sh flaky", 1);
+    let (scenario, seed) = failed_run(&printed);
+    assert_has(&fs::read_to_string(project.path().join(scenario)).unwrap(), &["seeds_per_setup"]);
+    let drawn = printed.lines().find(|line| line.starts_with("drew ")).unwrap();
+    assert_has(&dst(&project, &format!("replay {scenario} {seed}"), 1), &[drawn]);
+}
+
+#[test]
+#[ignore = "takes minutes: .ci/run races"]
+fn nine_tenths_of_the_races_of_the_benchmark_are_found_and_no_correction_is_blamed() {
+    let benchmark = concat!(env!("CARGO_MANIFEST_DIR"), "/bench/races");
+    let printed = dst(benchmark, "test buggy --seeds 200", 1);
+    assert!(printed.contains("running 24 tests") && printed.matches(" ... FAILED").count() >= 22, "{printed}");
+    assert_has(&dst(benchmark, "test fixed --strict", 0), &["24 passed"]);
+}
+
+#[test]
+#[ignore = "needs Python: .ci/run races"]
+fn python_switches_threads_between_bytecodes() {
+    let script = "
+import contextlib, sys, threading
+lock = threading.Lock() if sys.argv[1] == 'locked' else contextlib.nullcontext()
+free, sold, barrier = {'seat': True}, [], threading.Barrier(2)
+def buy():
+    sum(n * n for n in range(5000))  # This uses up the first hits of the breakpoints.
+    barrier.wait()
+    with lock:
+        if free['seat']:
+            sold.append(str(len(sold)))
+            free['seat'] = False
+threads = [threading.Thread(target=buy) for _ in range(2)]
+for thread in threads: thread.start()
+for thread in threads: thread.join()
+assert len(sold) == 1, 'sold twice'";
+    let project = project(&[("seats.py", script)]);
+    let printed = dst(&project, "test --seeds 200 -- /usr/bin/python3 seats.py unlocked", 1);
+    let (scenario, seed) = failed_run(&printed);
+    assert_has(&dst(&project, &format!("replay {scenario} {seed}"), 1), &["AssertionError: sold twice"]);
+    dst(&project, "test --strict -- /usr/bin/python3 seats.py locked", 0);
+}
+
+#[test]
+#[ignore = "needs Ruby: .ci/run races"]
+fn so_does_ruby() {
+    let script = "cache, made = {}, []
+        2.times.map { Thread.new { cache[:db] ||= 'db'.upcase.tap { |client| made << client } } }.each(&:join)
+        raise 'made twice' if made.size != 1";
+    let printed = dst(project(&[("cache.rb", script)]), "test --seeds 300 --strict -- ruby --disable-gems cache.rb", 1);
+    assert_has(&printed, &["made twice (RuntimeError)"]);
+}
+
+#[test]
+#[ignore = "needs Java: .ci/run races"]
+fn a_pass_in_java_says_what_it_does_not_cover() {
+    assert_has(&dst(project(&[]), "test --seeds 1 -- java -version", 0), &["a just-in-time compiler"]);
+}
