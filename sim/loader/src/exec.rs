@@ -52,8 +52,10 @@ pub struct Exec<'a> {
     pub env: &'a [Vec<u8>],
     /// The soft value of `RLIMIT_STACK`, in bytes.
     pub stack_limit: u64,
-    /// The user id, which also serves as the group id.
-    pub user: u32,
+    /// The real and the effective user id.
+    pub user: [u32; 2],
+    /// The real and the effective group id.
+    pub group: [u32; 2],
     /// The bytes of `AT_RANDOM`, from which the C library makes its stack canary.
     pub random: [u8; 16],
     /// The breakpoints. Executables with fixed addresses keep those of their first start in a run.
@@ -113,11 +115,11 @@ impl AddressSpace {
             (libc::AT_ENTRY, entry),
             (libc::AT_PAGESZ, PAGE),
             (libc::AT_CLKTCK, 100),
-            (libc::AT_SECURE, 0),
-            (libc::AT_UID, exec.user as usize),
-            (libc::AT_EUID, exec.user as usize),
-            (libc::AT_GID, exec.user as usize),
-            (libc::AT_EGID, exec.user as usize),
+            (libc::AT_SECURE, usize::from(exec.user[0] != exec.user[1] || exec.group[0] != exec.group[1])),
+            (libc::AT_UID, exec.user[0] as usize),
+            (libc::AT_EUID, exec.user[1] as usize),
+            (libc::AT_GID, exec.group[0] as usize),
+            (libc::AT_EGID, exec.group[1] as usize),
             (libc::AT_MINSIGSTKSZ, MIN_SIGNAL_STACK),
         ];
         let stack = initial_stack(exec, top, &auxiliary).filter(|stack| stack.len() < STACK / 2);

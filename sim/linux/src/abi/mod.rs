@@ -2,6 +2,7 @@
 //!
 //! | file | contents |
 //! |---|---|
+//! | `capability` | capabilities |
 //! | `errno` | error numbers |
 //! | `names` | the names of flags and other constants |
 //! | `pointer` | typed pointers into the memory of a program |
@@ -12,6 +13,7 @@
 //! | `time` | `struct timespec`, `struct timeval` and the settings of timers |
 //! | `types` | the structures of locks, polls, limits and shared memory |
 
+pub(crate) mod capability;
 pub(crate) mod errno;
 pub(crate) mod iovec;
 pub(crate) mod names;
@@ -29,7 +31,7 @@ use seedbed_core::base::Errno;
 /// The result of a system call.
 pub(crate) type Result<T = usize> = std::result::Result<T, Errno>;
 
-/// The user id and the group id of every program. They are not 0, because some servers refuse to run as root.
+/// The user id and the group id of a program that was given no user. Some servers would refuse to run as root.
 pub(crate) const USER: u32 = 1000;
 
 /// The id of the init process, which appears as the parent of all programs and as the sender of the signals that faults

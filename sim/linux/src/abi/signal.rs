@@ -4,7 +4,7 @@ use libc::{SIG_DFL, SIGKILL, SIGSTOP};
 use loader::Fault;
 use zerocopy::FromZeros;
 
-use super::{USER, names, structures};
+use super::{INIT, names, structures};
 
 /// A set of signals. Bit `n - 1` stands for signal `n`.
 pub(crate) type SignalSet = u64;
@@ -75,8 +75,13 @@ impl Action {
 
 impl SigInfo {
     /// A signal that a process has sent. The code is `SI_USER` or `SI_TKILL`.
-    pub(crate) fn from_process(signal: i32, code: i32, process: i32) -> SigInfo {
-        SigInfo { signal, code, source: [process as u32, USER], ..SigInfo::new_zeroed() }
+    pub(crate) fn from_process(signal: i32, code: i32, process: i32, user: u32) -> SigInfo {
+        SigInfo { signal, code, source: [process as u32, user], ..SigInfo::new_zeroed() }
+    }
+
+    /// A signal that the simulator sends, as a service manager would.
+    pub(crate) fn from_init(signal: i32) -> SigInfo {
+        SigInfo::from_process(signal, libc::SI_USER, INIT, 0)
     }
 
     pub(crate) fn from_kernel(signal: i32) -> SigInfo {

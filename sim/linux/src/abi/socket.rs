@@ -7,7 +7,7 @@ use libc::{AF_INET, AF_INET6, AF_NETLINK, AF_UNIX, AF_UNSPEC};
 use zerocopy::{FromBytes, IntoBytes};
 
 use super::errno::EINVAL;
-use super::{Result, USER, require, structures};
+use super::{Result, require, structures};
 
 /// The size of `struct sockaddr_storage`, which holds any address.
 pub(crate) const MAX_ADDRESS: usize = 128;
@@ -142,20 +142,17 @@ structures! {
     }
 
     /// `struct ucred`.
-    struct Credentials {
+    #[derive(Default, PartialEq, Eq)]
+    struct Ucred {
         pub process: i32,
         pub user: u32,
         pub group: u32,
     }
 }
 
-impl Credentials {
+impl Ucred {
     /// The value of `SO_PEERCRED` for a socket without a peer.
-    pub(crate) const NONE: Credentials = Credentials { process: 0, user: u32::MAX, group: u32::MAX };
-
-    pub(crate) fn of(process: i32) -> Credentials {
-        Credentials { process, user: USER, group: USER }
-    }
+    pub(crate) const NONE: Ucred = Ucred { process: 0, user: u32::MAX, group: u32::MAX };
 }
 
 /// A control message: see cmsg(3).

@@ -1,13 +1,13 @@
 //! `struct stat`, `struct statx` and `struct statfs`, and their conversion from the simulator's [`Metadata`].
 //!
-//! Every file belongs to the user of the programs. The device of a file is derived from its inode number.
+//! The device of a file is derived from its inode number.
 
 use seedbed_core::api::fs::Metadata;
-use seedbed_core::devices::disk::Attributes;
+use seedbed_core::devices::disk::{Attributes, Caller, Owner};
 use zerocopy::FromZeros;
 
+use super::structures;
 use super::time::Timespec;
-use super::{USER, structures};
 
 /// The size of a block of the file system in bytes.
 pub(crate) const BLOCK: u64 = 4096;
@@ -117,8 +117,9 @@ fn split(time: i64) -> Timespec {
     Timespec { seconds: time.div_euclid(SECOND), nanos: time.rem_euclid(SECOND) }
 }
 
-impl From<&Metadata> for Stat {
-    fn from(metadata: &Metadata) -> Stat {
+impl Stat {
+    pub(crate) fn new(metadata: &Metadata, caller: &Caller) -> Stat {
+        let Owner { user, group } = caller.owner_of(metadata.attributes);
         let Attributes { mode, atime, mtime, ctime, .. } = metadata.attributes;
         let [major, minor] = special_device(metadata);
         Stat {
@@ -126,8 +127,8 @@ impl From<&Metadata> for Stat {
             inode: inode_number(metadata),
             links: metadata.links.into(),
             mode,
-            user: USER,
-            group: USER,
+            user,
+            group,
             special_device: libc::makedev(major, minor),
             len: metadata.len,
             block_size: BLOCK,
@@ -140,15 +141,16 @@ impl From<&Metadata> for Stat {
     }
 }
 
-impl From<&Metadata> for Statx {
-    fn from(metadata: &Metadata) -> Statx {
-        let Attributes { mode, atime, mtime, ctime, btime } = metadata.attributes;
+impl Statx {
+    pub(crate) fn new(metadata: &Metadata, caller: &Caller) -> Statx {
+        let Owner { user, group } = caller.owner_of(metadata.attributes);
+        let Attributes { mode, atime, mtime, ctime, btime, .. } = metadata.attributes;
         Statx {
             mask: libc::STATX_BASIC_STATS | libc::STATX_BTIME | libc::STATX_DIOALIGN,
             block_size: BLOCK as u32,
             links: metadata.links,
-            user: USER,
-            group: USER,
+            user,
+            group,
             mode,
             inode: inode_number(metadata),
             len: metadata.len,

@@ -25,9 +25,9 @@ use seedbed_core::world::progress::Busy;
 use seedbed_core::world::{self, Passthrough, fatal};
 use twox_hash::XxHash3_128;
 
-use crate::abi::USER;
 use crate::host::files::{self, to_path, to_text};
 use crate::paths::{installation, links, lower, mounts, normalize};
+use crate::process::credentials::Credentials;
 use crate::process::{Exe, ExecFile, Loaded, ProcessTree, Spawn, random_words};
 
 /// How many of the loader's slots (ranges of addresses) each node prefers. Because nodes have their own, a fault of one
@@ -122,7 +122,13 @@ impl Invocation {
 
     /// Loads the executable into a new address space of the running node. `stream` is the random stream that its main
     /// thread will have, and `stack_limit` is the soft `RLIMIT_STACK`.
-    pub(crate) fn load(mut self, tree: &ProcessTree, stream: u32, stack_limit: u64) -> Result<Loaded, LoadError> {
+    pub(crate) fn load(
+        mut self,
+        tree: &ProcessTree,
+        credentials: Credentials,
+        stream: u32,
+        stack_limit: u64,
+    ) -> Result<Loaded, LoadError> {
         let (_passthrough, _busy) = (Passthrough::begin(), Busy::in_simulator());
         let linker = self.linker(tree)?;
         if self.exe.file.contents.sanitizer() == Some(Sanitizer::Address) {
@@ -140,12 +146,13 @@ impl Invocation {
             args: &self.args,
             env: &self.exe.env,
             stack_limit,
-            user: USER,
+            user: [credentials.user.real, credentials.user.effective],
+            group: [credentials.group.real, credentials.group.effective],
             random: std::array::from_fn(|_| random.next().expect("the stream has three more words")),
             breakpoints: Rc::new(breakpoints()),
             meter: meter.as_deref(),
         })?;
-        Ok(Loaded { exe: self.exe, space, context })
+        Ok(Loaded { exe: self.exe, space, context, credentials })
     }
 }
 

@@ -8,6 +8,7 @@
 //! | `preempt` | suspends a thread while the fault `preempt` lasts |
 //! | `polling` | distinguishes a thread that busy-waits from one that computes |
 //! | `slices` | the time slices of a thread, and the virtual time that they take |
+//! | `user` | looks up the user that a program is started as |
 
 mod interpreters;
 mod occurrences;
@@ -15,6 +16,7 @@ mod polling;
 mod preempt;
 mod run;
 mod slices;
+mod user;
 
 use std::rc::Rc;
 
@@ -41,7 +43,8 @@ pub(crate) fn spawn(mut program: Spawn) -> Result<Rc<Process>, LoadError> {
     }
 
     processor::hide_features(&mut program.env);
-    let tree = binfmt::set_up(program)?;
+    let mut tree = binfmt::set_up(program)?;
+    user::set_up(&mut tree).map_err(LoadError::Host)?;
     world::with(|world| {
         let programs = &mut world.node(world.kernel.here()).programs;
         programs.retain(|program| program.strong_count() > 0);
@@ -54,7 +57,8 @@ pub(crate) fn spawn(mut program: Spawn) -> Result<Rc<Process>, LoadError> {
 /// may still contain the orphans of the previous main process.
 pub(crate) fn start_main(tree: &Rc<ProcessTree>) -> Result<Rc<Process>, LoadError> {
     let id = ProcessTable::of_node().next_id();
-    let loaded = Invocation::of_program(tree)?.load(tree, random_stream(id, 0), STACK as u64)?;
+    let loaded =
+        Invocation::of_program(tree)?.load(tree, tree.credentials.clone(), random_stream(id, 0), STACK as u64)?;
     let main = Process::main(id, tree, loaded);
     if let Some(path) = &tree.program.directory {
         enter_directory(&main, path)

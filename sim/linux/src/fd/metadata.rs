@@ -37,6 +37,11 @@ pub(crate) fn at_path(path: &str, mode: u32, len: u64, time: i64) -> Metadata {
     new(mode, len, hashed_inode(hash_bytes(path.as_bytes())), time)
 }
 
+/// As [`at_path`], for an entry of the host, which may have an owner.
+pub(crate) fn of_host(path: &str, len: u64, attributes: Attributes) -> Metadata {
+    Metadata { attributes, ..at_path(path, 0, len, 0) }
+}
+
 /// The status of `/dev/shm`. Its inode is the last of that file system.
 pub(crate) fn of_tmpfs_root() -> Metadata {
     new(libc::S_IFDIR | 0o1777, 0, 2 * TMPFS_INODES - 1, 0)

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 
 use libc::{O_APPEND, O_DIRECT, O_DSYNC, S_IFREG};
 use seedbed_core::api::fs::{self, Metadata};
+use seedbed_core::devices::disk::Attributes;
 use seedbed_core::world;
 
 use super::{OpenFile, metadata};
@@ -45,8 +46,8 @@ impl ReadOnly {
 
     /// A file of the host that a program sees at this path. Its status must not depend on contents that the program
     /// never reads.
-    pub(crate) fn of_host(path: &str, file: files::File, mode: u32, modified: i64) -> ReadOnly {
-        let metadata = metadata::at_path(path, S_IFREG | mode, file.len, modified);
+    pub(crate) fn of_host(path: &str, file: files::File, attributes: Attributes) -> ReadOnly {
+        let metadata = metadata::of_host(path, file.len, attributes);
         ReadOnly { path: path.to_owned(), metadata, contents: Contents::Host(file) }
     }
 

@@ -15,9 +15,10 @@ use loader::{LoadError, PAGE};
 use seedbed_core::api::fs::Metadata;
 use seedbed_core::api::time::wall_clock;
 use seedbed_core::base::Errno;
-use seedbed_core::devices::disk::{Attributes, Rename, path_from_bytes};
+use seedbed_core::devices::disk::{Attributes, Caller, Rename, path_from_bytes};
 use seedbed_core::world;
 
+use super::metadata::of_tmpfs_root;
 use crate::abi::errno::*;
 use crate::abi::stat::TMPFS_INODES;
 use crate::abi::types::SegmentStatus;
@@ -104,14 +105,19 @@ impl Tmpfs {
     }
 
     pub(crate) fn get(&self, name: &str) -> Result<Rc<MemoryFile>> {
-        self.check_directory_of(name)?;
+        self.directory_of(name)?;
         self.names.borrow().get(name).cloned().ok_or(ENOENT)
     }
 
-    /// Checks that the parent of a name exists and is a directory.
-    fn check_directory_of(&self, name: &str) -> Result<()> {
-        let Some((directory, _)) = name.rsplit_once('/') else { return Ok(()) };
-        require(self.get(directory)?.metadata().is_dir(), ENOTDIR)
+    /// The attributes of the parent of a name, which must exist and be a directory.
+    fn directory_of(&self, name: &str) -> Result<Attributes> {
+        let Some((directory, _)) = name.rsplit_once('/') else { return Ok(of_tmpfs_root().attributes) };
+        let parent = self.get(directory)?.metadata();
+        require(parent.is_dir(), ENOTDIR).map(|()| parent.attributes)
+    }
+
+    fn may_change(&self, caller: &Caller, name: &str) -> Result<()> {
+        Ok(caller.may_change_name(self.directory_of(name)?, self.get(name).ok().map(|file| file.attributes.get()))?)
     }
 
     /// The paths of everything below a directory, relative to that. The root is the empty path.
@@ -127,24 +133,26 @@ impl Tmpfs {
     }
 
     /// Creates an empty file, as [`Tmpfs::create`] does, with a name that is not in use.
-    pub(crate) fn create_at(&self, name: &str, mode: u32) -> Result<Rc<MemoryFile>> {
+    pub(crate) fn create_at(&self, caller: &Caller, name: &str, mode: u32) -> Result<Rc<MemoryFile>> {
         let file = self.create(format!("/dev/shm/{name}"), mode, F_SEAL_SEAL)?;
-        self.link(name, file.clone())?;
+        file.attributes.set(caller.new_file(file.attributes.get().mode, self.directory_of(name)?));
+        self.link(caller, name, file.clone())?;
         Ok(file)
     }
 
     /// Gives a file a name that is not in use.
-    pub(crate) fn link(&self, name: &str, file: Rc<MemoryFile>) -> Result<()> {
-        self.check_directory_of(name)?;
+    pub(crate) fn link(&self, caller: &Caller, name: &str, file: Rc<MemoryFile>) -> Result<()> {
         require(self.get(name).is_err(), EEXIST)?;
+        self.may_change(caller, name)?;
         file.links.update(|links| links + 1);
         self.names.borrow_mut().insert(name.to_owned(), file);
         Ok(())
     }
 
     /// rmdir(2) if `is_directory` is set, and otherwise unlink(2).
-    pub(crate) fn remove(&self, name: &str, is_directory: bool) -> Result<()> {
+    pub(crate) fn remove(&self, caller: &Caller, name: &str, is_directory: bool) -> Result<()> {
         let file = self.get(name)?;
+        self.may_change(caller, name)?;
         require(file.metadata().is_dir() == is_directory, if is_directory { ENOTDIR } else { EISDIR })?;
         require(self.descendants(name).is_empty(), ENOTEMPTY)?;
         self.names.borrow_mut().remove(name);
@@ -153,9 +161,10 @@ impl Tmpfs {
     }
 
     /// renameat2(2).
-    pub(crate) fn rename(&self, from: &str, to: &str, how: Rename) -> Result<()> {
+    pub(crate) fn rename(&self, caller: &Caller, from: &str, to: &str, how: Rename) -> Result<()> {
         let moved = self.get(from)?;
-        self.check_directory_of(to)?;
+        self.may_change(caller, from)?;
+        self.may_change(caller, to)?;
         let is_below = |inner: &str, outer: &str| inner.strip_prefix(outer).is_some_and(|rest| rest.starts_with('/'));
         // A directory cannot be moved into itself.
         require(!is_below(to, from), EINVAL)?;
@@ -163,7 +172,7 @@ impl Tmpfs {
             (Ok(_), Rename::NoReplace) => return Err(EEXIST),
             // rename(2) does nothing if both names are links to the same file.
             (Ok(other), _) if Rc::ptr_eq(&other, &moved) => return Ok(()),
-            (Ok(_), Rename::Replace) => self.remove(to, moved.metadata().is_dir())?,
+            (Ok(_), Rename::Replace) => self.remove(caller, to, moved.metadata().is_dir())?,
             (Ok(_), Rename::Exchange) => require(!is_below(from, to), EINVAL)?,
             (Err(error), Rename::Exchange) => return Err(error),
             (Err(_), _) => {}

@@ -17,7 +17,7 @@ use std::{fs, io};
 
 use loader::{LoadError, MappedFile};
 use seedbed_core::base::Errno;
-use seedbed_core::devices::disk::{path_from_bytes, path_to_bytes};
+use seedbed_core::devices::disk::{Attributes, path_from_bytes, path_to_bytes};
 use seedbed_core::programs::Executables;
 use seedbed_core::world::progress::Busy;
 use seedbed_core::world::{self, Passthrough};
@@ -149,6 +149,16 @@ pub(crate) struct Found {
 impl Found {
     /// A directory that exists only as an ancestor of a visible path. Its real status is not read from the host.
     pub(crate) const ANCESTOR: Found = Found { entry: Entry::Directory, modified: 0, is_executable: true };
+
+    /// Its attributes, given the permissions of anything but a link.
+    pub(crate) fn attributes(&self, permissions: u32) -> Attributes {
+        let mode = match self.entry {
+            Entry::File(_) => libc::S_IFREG | permissions,
+            Entry::Directory => libc::S_IFDIR | permissions,
+            Entry::Link(_) => libc::S_IFLNK | 0o777,
+        };
+        Attributes::new(mode, self.modified)
+    }
 
     /// The target, if it is a symbolic link.
     pub(crate) fn target(&self) -> Option<String> {

@@ -33,7 +33,7 @@ use seedbed_core::world::RunningProgram;
 
 use crate::abi::signal::{SigInfo, set_of};
 use crate::abi::socket::Address;
-use crate::abi::{Fd, INIT, Sysno};
+use crate::abi::{Fd, Sysno};
 use crate::fd::console::printable;
 use crate::fd::stream::CallingThread;
 use crate::process::{Process, ProcessTable, ProcessTree, Thread};
@@ -80,7 +80,7 @@ impl RunningProgram for ProcessTree {
     fn signal(&self, id: i32, signal: i32) {
         for process in self.processes().iter().filter(|process| process.id == id) {
             self.sent_by_faults.update(|signals| signals | set_of(signal));
-            process.send(SigInfo::from_process(signal, libc::SI_USER, INIT));
+            process.send(SigInfo::from_init(signal));
         }
     }
 

@@ -7,14 +7,15 @@ use seedbed_core::world;
 use super::{Resolved, lower, normalize, over_disk, walk_disk};
 use crate::abi::Result;
 use crate::abi::errno::ENOENT;
-use crate::host::files::{Entry, Found, to_text};
+use crate::fd::metadata;
+use crate::host::files::{Entry, to_text};
 use crate::process::Thread;
 
 /// Copies an entry of the lower layer to the disk, together with any of its ancestors that the disk lacks. The path
 /// must be normalized, and have no links. Returns the name on the disk.
 pub(super) fn copy(thread: &Thread, path: &str) -> Result<Dentry> {
     loop {
-        let at = walk_disk(ROOT, path, Follow::Never)?;
+        let at = walk_disk(thread, ROOT, path, Follow::Never)?;
         if at.entry()?.is_some() {
             return Ok(at);
         }
@@ -22,22 +23,23 @@ pub(super) fn copy(thread: &Thread, path: &str) -> Result<Dentry> {
         // Each round copies the first component that is missing.
         let missing = normalize(&at.path[..at.path.len() - at.rest().len()]);
         let found = lower::find(&thread.process.tree, &missing).ok_or(ENOENT)??;
-        let mode = lower::mode_of(&missing, &found);
-        let Found { entry, modified, .. } = found;
-        match entry {
+        let attributes = lower::attributes(&thread.process.tree, &missing, &found);
+        match found.entry {
             Entry::Directory => {
+                // `chown -R` gives up if a directory has another inode when it returns there.
+                let original = Some(metadata::of_host(&missing, 0, attributes).inode);
                 // This fails if an unsynced change has removed the name.
-                let is_created = world::with(|world| world.disk().provide_directory(&at, mode, modified));
+                let is_created = world::with(|world| world.disk().provide_directory(&at, attributes, original));
                 if !is_created {
                     return Err(ENOENT);
                 }
             }
             Entry::File(file) => {
                 let contents = file.read()?;
-                world::with(|world| world.disk().provide_file(&at, contents.bytes(), mode, modified))?;
+                world::with(|world| world.disk().provide_file(&at, contents.bytes(), attributes))?;
             }
             Entry::Link(target) => world::with(|world| {
-                world.disk().provide_special(&at, libc::S_IFLNK | mode, Some(&to_text(&target)), modified);
+                world.disk().provide_special(&at, Some(&to_text(&target)), attributes);
             }),
         }
     }
@@ -46,12 +48,7 @@ pub(super) fn copy(thread: &Thread, path: &str) -> Result<Dentry> {
 /// Prepares a change to a file. An entry of the lower layer is copied to the disk, and the copy is returned. Anything
 /// else is returned unchanged.
 pub(crate) fn writable(thread: &Thread, resolved: Resolved) -> Result<Resolved> {
-    let path = match &resolved {
-        Resolved::File(file) => file.path.clone(),
-        Resolved::Directory(directory) => directory.path()?,
-        Resolved::Link { path, .. } => path.clone(),
-        _ => return Ok(resolved),
-    };
+    let Some(path) = resolved.path_off_disk()? else { return Ok(resolved) };
     if over_disk(thread, &path).is_some() { Ok(resolved) } else { copy(thread, &path).map(Resolved::Disk) }
 }
 

@@ -4,7 +4,7 @@
 //! They are real directories of the node's disk, so a program can create files in them. Each appears, durably, when a
 //! call names it or is about to create something in it. Until then the disk has only what the program has made.
 
-use seedbed_core::devices::disk::{Dentry, Follow};
+use seedbed_core::devices::disk::{Attributes, Dentry, Follow};
 use seedbed_core::world;
 
 use super::{below, is_missing, lower, may_create, mounts, normalize, over_disk, parent_of, path_of_name};
@@ -53,6 +53,6 @@ pub(super) fn provide(thread: &Thread, at: &Dentry, path: &str, follow: Follow) 
 
     world::with(|world| {
         let start = world.date.nanos();
-        world.disk().provide_directory(at, mode_of(&name), start)
+        world.disk().provide_directory(at, Attributes::new(libc::S_IFDIR | mode_of(&name), start), None)
     })
 }

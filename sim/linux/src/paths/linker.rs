@@ -45,13 +45,13 @@ pub(super) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Re
             let file = &thread.process.exe().file;
             let real = file.real.as_deref().filter(|real| real.is_absolute() && !is_mounted(thread, &file.path));
             let target = real.map_or_else(|| format!("/{}", file.path), to_text);
-            return Ok(Resolved::Link { path: path.to_owned(), target });
+            return Ok(Resolved::Link { path: path.to_owned(), target, owner: None });
         }
         _ => {}
     }
 
     let (dir, from_dir) = start_of(thread, at, path)?;
-    if let Ok(dentry) = walk_disk(dir, &from_dir, follow)
+    if let Ok(dentry) = walk_disk(thread, dir, &from_dir, follow)
         && let Ok(Entry::File(_)) = dentry.found()
     {
         return Ok(Resolved::Disk(dentry));
@@ -71,7 +71,9 @@ pub(super) fn resolve(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Re
         Some(Ok(None)) => Ok(directory(path)),
         // A directory that only the node has must be found too. The linker never again searches a directory that it
         // has once found missing.
-        _ if walk_disk(dir, &from_dir, follow).is_ok_and(|dentry| dentry.directory().is_ok()) => Ok(directory(path)),
+        _ if walk_disk(thread, dir, &from_dir, follow).is_ok_and(|dentry| dentry.directory().is_ok()) => {
+            Ok(directory(path))
+        }
         Some(Err(error)) => Err(error.into()),
         None => Err(ENOENT),
     }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use seedbed_core::devices::disk::{Follow, ROOT};
 use seedbed_core::programs::Executables;
 
-use super::{MAX_SYMLINKS, follow_link, is_missing, link_at, lower, mounts, normalize, walk_disk};
+use super::{MAX_SYMLINKS, Resolved, follow_link, is_missing, link_at, lower, mounts, normalize, walk_disk};
 use crate::abi::Result;
 use crate::abi::errno::ELOOP;
 use crate::host::files::{self, Found, Links, to_path, to_text};
@@ -34,7 +34,7 @@ pub(super) fn resolve(path: &str, follows_last: bool, target_of: impl Fn(&str) -
 
 /// Resolves a path as a process would, but changes nothing on the disk.
 pub(super) fn resolve_on_node(thread: &Thread, path: &str, follows_last: bool) -> Result<String> {
-    resolve(path, follows_last, |link| match walk_disk(ROOT, &format!("/{link}"), Follow::Never) {
+    resolve(path, follows_last, |link| match walk_disk(thread, ROOT, &format!("/{link}"), Follow::Never) {
         Ok(dentry) if !is_missing(&dentry) => dentry.read_link().ok().map(str::to_owned),
         _ => link_at(thread, link),
     })
@@ -48,6 +48,16 @@ pub(crate) fn resolve_off_disk(tree: &ProcessTree, path: &str, follows_last: boo
 /// What a mount or the lower layer has at a normalized path without links.
 pub(super) fn find_off_disk(tree: &ProcessTree, path: &str) -> Option<Found> {
     mounts::find(tree, path).or_else(|| lower::find(tree, path))?.ok()
+}
+
+/// The text of a file that a program was given, or has in its lower layer. This needs no process.
+pub(crate) fn read_off_disk(tree: &ProcessTree, path: &str) -> Option<String> {
+    let path = resolve_off_disk(tree, path, true).ok()?;
+    let found = mounts::look_up(tree, &path).or_else(|| lower::look_up(tree, &path))?;
+    let Ok(Resolved::File(file)) = found else { return None };
+    let mut bytes = Vec::new();
+    file.read_at(0, usize::MAX, &mut bytes).ok()?;
+    Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// Resolves an absolute path of the host itself. Unlike realpath(3), this notes the links, so it works in a bundle too.

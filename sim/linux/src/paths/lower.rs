@@ -6,6 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
+use seedbed_core::devices::disk::{Attributes, Owner};
 use seedbed_core::world;
 
 use super::{Resolved, below, implied, installation, links, mounts, next_name, normalize};
@@ -129,19 +130,25 @@ fn resolve(tree: &ProcessTree, path: &str, follows_last: bool) -> Option<String>
     links::resolve(path, follows_last, |link| find(tree, link)?.ok()?.target()).ok()
 }
 
-/// The permissions of an entry. They do not depend on the host's umask, and the program owns all files.
-pub(super) fn mode_of(path: &str, found: &Found) -> u32 {
-    match found.entry {
+/// The permissions and the owner that the table of a root directory states for a normalized path.
+pub(super) fn stated(tree: &ProcessTree, path: &str) -> Option<(u32, Owner)> {
+    tree.owners.as_ref()?.get(path).copied()
+}
+
+/// The attributes of an entry. They depend neither on the host's umask nor on its users.
+pub(super) fn attributes(tree: &ProcessTree, path: &str, found: &Found) -> Attributes {
+    let default = match found.entry {
         Entry::Directory => implied::mode_of(path),
-        Entry::File(_) if found.is_executable => 0o755,
-        Entry::File(_) => 0o644,
-        Entry::Link(_) => 0o777,
-    }
+        _ if found.is_executable => 0o755,
+        _ => 0o644,
+    };
+    let (permissions, owner) = stated(tree, path).unwrap_or((default, Owner::ROOT));
+    Attributes { owner: tree.owners.is_some().then_some(owner), ..found.attributes(permissions) }
 }
 
 /// As [`find`], but returns the entry in the form that system calls use.
 pub(super) fn look_up(tree: &ProcessTree, path: &str) -> Option<Result<Resolved>> {
-    Some(find(tree, path)?.map(|found| Resolved::of_host(path, mode_of(path, &found), found)))
+    Some(find(tree, path)?.map(|found| Resolved::of_host(path, attributes(tree, path, &found), found.entry)))
 }
 
 /// The names in a directory. The host's own software is left out of the root, since servers keep their data there and

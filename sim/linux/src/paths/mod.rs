@@ -35,9 +35,8 @@ use std::rc::Rc;
 
 use libc::{AT_EMPTY_PATH, AT_SYMLINK_NOFOLLOW};
 use seedbed_core::api::fs::Metadata;
-use seedbed_core::api::time::wall_clock;
 use seedbed_core::base::Errno;
-use seedbed_core::devices::disk::{Caller, Dentry, DirNo, Entry, Follow, ROOT, path_from_bytes};
+use seedbed_core::devices::disk::{Attributes, Dentry, DirNo, Entry, Follow, Owner, ROOT, path_from_bytes};
 use seedbed_core::world;
 
 use crate::abi::errno::*;
@@ -49,7 +48,7 @@ use crate::fd::stream::Stream;
 use crate::fd::tmpfs::Tmpfs;
 use crate::fd::{Object, OpenFile, metadata};
 use crate::host::declined;
-use crate::host::files::{self, Found, to_path, to_text};
+use crate::host::files::{self, to_path, to_text};
 use crate::process::{ExecFile, Thread};
 
 /// The most symbolic links that Linux follows in one path: see path_resolution(7).
@@ -69,22 +68,38 @@ pub(crate) enum Resolved {
     Link {
         path: String,
         target: String,
+        owner: Option<Owner>,
     },
     /// What a link in `/proc/self/fd` leads to, if that has no other name.
     Open(Rc<OpenFile>),
 }
 
 impl Resolved {
-    /// An entry of the host at a normalized path, with these permissions.
-    fn of_host(path: &str, mode: u32, Found { entry, modified, .. }: Found) -> Resolved {
+    /// An entry of the host at a normalized path.
+    fn of_host(path: &str, attributes: Attributes, entry: files::Entry) -> Resolved {
         match entry {
-            files::Entry::File(file) => Resolved::File(ReadOnly::of_host(path, file, mode, modified)),
-            files::Entry::Link(target) => Resolved::Link { path: path.to_owned(), target: to_text(&target) },
+            files::Entry::File(file) => Resolved::File(ReadOnly::of_host(path, file, attributes)),
+            files::Entry::Link(target) => {
+                Resolved::Link { path: path.to_owned(), target: to_text(&target), owner: attributes.owner }
+            }
             files::Entry::Directory => {
-                let status = metadata::at_path(path, libc::S_IFDIR | mode, 0, modified);
-                Resolved::Directory(Directory::off_disk(path.to_owned(), status))
+                Resolved::Directory(Directory::off_disk(path.to_owned(), metadata::of_host(path, 0, attributes)))
             }
         }
+    }
+
+    /// Its normalized path, if it is a file, a directory or a link off the disk.
+    fn path_off_disk(&self) -> Result<Option<String>> {
+        match self {
+            Resolved::File(ReadOnly { path, .. }) | Resolved::Link { path, .. } => Ok(Some(path.clone())),
+            Resolved::Directory(directory) => directory.path().map(Some),
+            _ => Ok(None),
+        }
+    }
+
+    /// Whether it is in a read-only mount, or is a file that the program was given.
+    pub(crate) fn is_mounted(&self, thread: &Thread) -> bool {
+        matches!(self.path_off_disk(), Ok(Some(path)) if mounts::look_up(&thread.process.tree, &path).is_some())
     }
 
     /// The target, if it is a symbolic link. Otherwise the error is that of readlink(2).
@@ -114,7 +129,10 @@ impl Resolved {
             Resolved::File(file) => file.metadata,
             Resolved::Directory(directory) => directory.metadata(),
             Resolved::Device(device) => metadata::of_stream(device.kind(), 0),
-            Resolved::Link { path, target } => metadata::at_path(path, libc::S_IFLNK | 0o777, target.len() as u64, 0),
+            Resolved::Link { path, target, owner } => {
+                let attributes = Attributes { owner: *owner, ..Attributes::new(libc::S_IFLNK | 0o777, 0) };
+                metadata::of_host(path, target.len() as u64, attributes)
+            }
             Resolved::Open(_) => unreachable!("only a link that is followed leads to an open file"),
         })
     }
@@ -227,15 +245,10 @@ pub(crate) fn read_path(thread: &Thread, path: Ptr<u8>) -> Result<String> {
     Ok(path_from_bytes(&path))
 }
 
-/// The credentials and the current time, with which a program accesses the disk.
-pub(crate) fn caller() -> Caller {
-    Caller { now: world::with(wall_clock), is_unprivileged: true }
-}
-
 /// Walks a path on the disk alone, and stops at the first component that the disk lacks. The path of the result is
 /// relative to the root, but is not normalized.
-fn walk_disk(dir: DirNo, path: &str, follow: Follow) -> Result<Dentry> {
-    let caller = caller();
+fn walk_disk(thread: &Thread, dir: DirNo, path: &str, follow: Follow) -> Result<Dentry> {
+    let caller = thread.caller();
     world::with(|world| {
         let names = world.disk().namespace();
         let mut dentry = names.walk(dir, path, follow, caller)?;
@@ -260,7 +273,7 @@ fn start_of(thread: &Thread, at: Fd, path: &str) -> Result<(DirNo, String)> {
 /// As [`walk_disk`], and creates the [implied] directories that are needed on the way.
 fn walk(thread: &Thread, dir: DirNo, path: &str, follow: Follow) -> Result<Dentry> {
     loop {
-        let dentry = walk_disk(dir, path, follow)?;
+        let dentry = walk_disk(thread, dir, path, follow)?;
         let has_created = implied::provide(thread, &dentry, path, follow);
         if !has_created {
             return Ok(dentry);
@@ -285,7 +298,7 @@ fn locate(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Dentry>
     let mut dentry = walk(thread, dir, &from_dir, follow)?;
     let mut links = 0;
     while is_missing(&dentry) {
-        let next = match find_detour(thread, &dentry, follows_last(path, follow)) {
+        let next = match find_detour(thread, &dentry, follows_last(path, follow))? {
             Some(Detour::Link(next)) => {
                 links += 1;
                 require(links <= MAX_SYMLINKS, ELOOP)?;
@@ -308,7 +321,7 @@ enum Detour {
 }
 
 /// Continues a walk from where it has left the disk, and returns the first symbolic link or `..` on the way.
-fn find_detour(thread: &Thread, dentry: &Dentry, follows_last: bool) -> Option<Detour> {
+fn find_detour(thread: &Thread, dentry: &Dentry, follows_last: bool) -> Result<Option<Detour>> {
     let path = &*dentry.path;
     let mut rest = dentry.rest();
     loop {
@@ -317,22 +330,36 @@ fn find_detour(thread: &Thread, dentry: &Dentry, follows_last: bool) -> Option<D
         let is_last = next.is_empty();
         let is_followed = !is_last || (follows_last && !generated::is_link_to_open_file(&here));
         if is_followed && let Some(target) = link_at(thread, &here) {
-            return Some(Detour::Link(follow_link(&here, &target, rest)));
+            return Ok(Some(Detour::Link(follow_link(&here, &target, rest))));
         }
         if is_last {
-            return None;
+            return Ok(None);
         }
+        check_search(thread, &here)?;
 
         let (name, after) = next.split_at(next.find('/').unwrap_or(next.len()));
         if name == ".." {
             // As on Linux, `a/..` can only be resolved if `a` is a directory.
             if !is_directory(thread, &here) {
-                return None;
+                return Ok(None);
             }
-            return Some(Detour::Parent(format!("/{}{after}", parent_of(&here))));
+            return Ok(Some(Detour::Parent(format!("/{}{after}", parent_of(&here)))));
         }
         rest = after;
     }
+}
+
+/// Checks the search permission for a normalized path that the disk lacks, if that is a directory.
+fn check_search(thread: &Thread, path: &str) -> Result<()> {
+    // Everyone may search all other directories, so these need no lookup.
+    let has_own_mode = path.starts_with("dev/shm/") || lower::stated(&thread.process.tree, path).is_some();
+    if has_own_mode
+        && let Some(Ok(resolved)) = off_disk(thread, path)
+        && let Ok(directory) = resolved.directory()
+    {
+        thread.caller().may(libc::X_OK, directory.metadata().attributes)?;
+    }
+    Ok(())
 }
 
 /// The absolute path that results from following a link at a normalized path, and then the rest of a path.
@@ -415,7 +442,7 @@ fn executable(thread: &Thread) -> Result<Resolved> {
         Some(real) => {
             off_disk(thread, path).unwrap_or_else(|| mounts::executable(thread.process.program(), path, real))
         }
-        None => Ok(Resolved::Disk(walk_disk(ROOT, path, Follow::Always)?.complete()?)),
+        None => Ok(Resolved::Disk(walk_disk(thread, ROOT, path, Follow::Always)?.complete()?)),
     }
 }
 
@@ -480,14 +507,14 @@ fn in_directory_of_disk(thread: &Thread, dentry: Dentry) -> Result<Dentry> {
     in_lower_layer.directory()?;
     copy_up::copy(thread, parent)?;
 
-    let mut dentry = walk_disk(ROOT, &format!("{path}{slash}"), Follow::Never)?.complete()?;
+    let mut dentry = walk_disk(thread, ROOT, &format!("{path}{slash}"), Follow::Never)?.complete()?;
     dentry.path = path;
     Ok(dentry)
 }
 
 /// What a descriptor or `AT_FDCWD` stands for.
 pub(crate) fn of_descriptor(thread: &Thread, fd: Fd) -> Result<Resolved> {
-    let on_disk = |(entry, path)| Resolved::Disk(Dentry::of(entry, path, caller()));
+    let on_disk = |(entry, path)| Resolved::Disk(Dentry::of(entry, path, thread.caller()));
     let of_directory = |directory: &Directory| match directory.number() {
         Some(dir) => on_disk((Entry::Dir(dir), directory.path().unwrap_or_default().into())),
         None => Resolved::Directory(directory.clone()),
@@ -542,7 +569,7 @@ pub(crate) fn from_root(thread: &Thread, at: Fd, path: &str) -> Option<String> {
 
 /// Changes the working directory.
 pub(crate) fn enter(thread: &Thread, directory: Directory) -> Result<()> {
-    caller().may(libc::X_OK, directory.metadata().attributes)?;
+    thread.caller().may(libc::X_OK, directory.metadata().attributes)?;
     thread.process.fs.directory.replace(directory);
     Ok(())
 }

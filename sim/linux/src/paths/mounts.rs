@@ -4,6 +4,8 @@
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use seedbed_core::devices::disk::Attributes;
+
 use super::{Resolved, below, links, lower, next_name, normalize};
 use crate::abi::Result;
 use crate::abi::errno::{ENOENT, EXDEV};
@@ -103,7 +105,7 @@ pub(crate) fn command_line(program: &Spawn) -> Vec<String> {
 /// build.
 pub(super) fn executable(program: &Spawn, path: &str, real: &Path) -> Result<Resolved> {
     let file = files::open(&program.host, real)?.expect("the executable was loaded");
-    Ok(Resolved::File(ReadOnly::of_host(path, file, MODE, 0)))
+    Ok(Resolved::File(ReadOnly::of_host(path, file, Attributes::new(libc::S_IFREG | MODE, 0))))
 }
 
 /// Looks up a normalized path without links in the mounts. Returns `None` if it is in no mount.
@@ -132,7 +134,7 @@ pub(super) fn look_up(tree: &ProcessTree, path: &str) -> Option<Result<Resolved>
         return Some(Ok(Resolved::File(file)));
     }
     if let Some(found) = find(tree, path) {
-        return Some(found.map(|found| Resolved::of_host(path, MODE, found)));
+        return Some(found.map(|found| Resolved::of_host(path, found.attributes(MODE), found.entry)));
     }
     let is_relocated = path.starts_with("opt/") && relocation(program).is_some() && path == executable_path(program);
     if is_relocated { Some(executable(program, path, &program.path)) } else { None }

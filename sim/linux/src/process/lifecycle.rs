@@ -11,6 +11,7 @@ use seedbed_core::base::wait_queue::ANY;
 use seedbed_core::trace::Kind;
 use seedbed_core::world;
 
+use super::credentials::Credentials;
 use super::memory::VirtualMemory;
 use super::relations::{Relations, StateChange};
 use super::signals::signalfd::SignalFd;
@@ -43,6 +44,7 @@ pub(crate) struct Loaded {
     pub exe: Exe,
     pub space: AddressSpace,
     pub context: Context,
+    pub credentials: Credentials,
 }
 
 impl Process {
@@ -51,6 +53,7 @@ impl Process {
             id,
             tree,
             relations: Relations::of_leader(id),
+            user: Cell::default(),
             descriptors: RefCell::default(),
             record_locks: Default::default(),
             fs: FsContext { directory: RefCell::default(), umask: Cell::new(0o022) },
@@ -83,10 +86,16 @@ impl Process {
     }
 
     /// The main process of a tree, without descriptors. Returns its thread, which has not been started.
-    pub(crate) fn main(id: i32, tree: &Rc<ProcessTree>, Loaded { exe, space, context }: Loaded) -> Rc<Thread> {
+    pub(crate) fn main(
+        id: i32,
+        tree: &Rc<ProcessTree>,
+        Loaded { exe, space, context, credentials }: Loaded,
+    ) -> Rc<Thread> {
         let process = Process::new(id, tree.clone(), Rc::new(exe), VirtualMemory::new(space)).register();
         tree.main.replace(Rc::downgrade(&process));
-        Thread::new(process, id, context)
+        let main = Thread::new(process, id, context);
+        main.set_credentials(credentials);
+        main
     }
 
     /// Creates a child, which has no threads yet. It inherits no record locks, timers or pending signals.
@@ -176,7 +185,7 @@ impl Thread {
 
     /// Replaces the program of its process, which ends all of its threads, including this one. Returns the new main
     /// thread, which has not been started.
-    pub(crate) async fn exec(&self, Loaded { exe, space, context }: Loaded) -> Rc<Thread> {
+    pub(crate) async fn exec(&self, Loaded { exe, space, context, credentials }: Loaded) -> Rc<Thread> {
         let process = &self.process;
         self.leave_memory().await;
 
@@ -204,6 +213,7 @@ impl Thread {
 
         let main = Thread::new(process.clone(), process.id, context);
         main.inherit_from(self);
+        main.set_credentials(credentials);
         main.name.take();
         main.take_over_signals(self);
         main

@@ -8,6 +8,7 @@
 //! | `lifecycle` | what fork(2), execve(2) and the end of a process do to its state |
 //! | `relations`, `pidfd` | parents, children, process groups and zombies; descriptors of processes |
 //! | `thread` | a thread and its parts |
+//! | `credentials` | the user, the groups and the capabilities of a thread |
 //! | `memory`, `mappings` | the address space, and the mappings of files in it |
 //! | `clocks` | the node's clocks as a program reads them |
 //! | `signals` | the actions, masks and delivery of signals, and the timers that send them |
@@ -16,6 +17,7 @@
 //! | `invariants` | what holds for all of this between two system calls |
 
 pub(crate) mod clocks;
+pub(crate) mod credentials;
 pub(crate) mod futex;
 mod invariants;
 mod lifecycle;
@@ -66,6 +68,8 @@ pub(crate) struct Process {
     pub id: i32,
     pub tree: Rc<ProcessTree>,
     pub relations: relations::Relations,
+    /// The user ids of its main thread, which a zombie still has.
+    pub user: Cell<credentials::Ids>,
     pub descriptors: RefCell<Descriptors>,
     pub record_locks: RecordLocks,
     pub fs: FsContext,

@@ -41,7 +41,7 @@ impl StateChange {
             StateChange::Stopped(signal) => (libc::CLD_STOPPED, signal),
             StateChange::Continued => (libc::CLD_CONTINUED, SIGCONT),
         };
-        SigInfo { value: status as u64, ..SigInfo::from_process(SIGCHLD, code, child.id) }
+        SigInfo { value: status as u64, ..SigInfo::from_process(SIGCHLD, code, child.id, child.user.get().real) }
     }
 }
 
@@ -137,7 +137,7 @@ impl Process {
     fn send_parent_death_signal(&self, parent: &Process) {
         let signal = self.setting(libc::PR_SET_PDEATHSIG);
         if signal != 0 {
-            self.send(SigInfo::from_process(signal as i32, SI_USER, parent.id));
+            self.send(SigInfo::from_process(signal as i32, SI_USER, parent.id, parent.user.get().real));
         }
     }
 

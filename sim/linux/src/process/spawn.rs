@@ -28,6 +28,8 @@ pub(crate) struct Spawn {
     pub root_directory: Option<PathBuf>,
     /// Further executables whose installations it sees.
     pub installed: Vec<PathBuf>,
+    /// `USER[:GROUP]`.
+    pub user: Option<String>,
     /// The working directory, if it is not the root.
     pub directory: Option<String>,
     /// Read-only files: the absolute path and the text of each.

@@ -61,7 +61,7 @@ impl ProcessTable {
         self.processes.borrow_mut().remove(&id)
     }
 
-    /// The process with an id, which may be a zombie. Init belongs to root, so nobody may act on it.
+    /// The process with an id, which may be a zombie. Nobody may act on init.
     pub(crate) fn get(&self, id: i32) -> Result<Rc<Process>> {
         self.processes.borrow().get(&id).cloned().ok_or(if id == INIT { EPERM } else { ESRCH })
     }

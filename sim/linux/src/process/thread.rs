@@ -13,6 +13,7 @@ use loader::{Context, Memory, Plain};
 use seedbed_core::api::task::AbortHandle;
 use seedbed_core::world;
 
+use super::credentials::Credentials;
 use super::{Awaited, ExitStatus, Loaded, Process, signals};
 use crate::abi::errno::{EBADF, EINTR, ERESTARTSYS, without_restart};
 use crate::abi::{Fd, Ptr, Result, Sysno};
@@ -38,6 +39,7 @@ pub(crate) struct Thread {
     /// The `struct robust_list_head` of the robust mutexes that it holds.
     pub robust_list: Cell<Ptr<[usize; 3]>>,
     pub scheduling: Cell<Scheduling>,
+    pub(super) credentials: RefCell<Credentials>,
     /// Its registers.
     context: RefCell<Context>,
     /// The number of random words that it has drawn.
@@ -194,14 +196,16 @@ impl Thread {
             clear_on_exit: Cell::default(),
             robust_list: Cell::default(),
             scheduling: Cell::default(),
+            credentials: RefCell::default(),
             context: RefCell::new(context),
             draws: Cell::new(0),
         })
     }
 
-    /// Takes the name, the scheduling and the mask of signals of the thread that has created it.
+    /// Takes the name, the credentials, the scheduling and the mask of signals of the thread that has created it.
     pub(crate) fn inherit_from(&self, creator: &Thread) {
         self.name.replace(creator.name.borrow().clone());
+        self.set_credentials(creator.credentials().clone());
         self.scheduling.set(creator.scheduling.get());
         self.set_blocked(creator.blocked());
     }

@@ -3,14 +3,16 @@
 use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
 
+use super::credentials::Credentials;
 use super::test::TestState;
 use super::{ExitStatus, Process, Spawn};
-use crate::abi::INIT;
 use crate::abi::signal::{SigInfo, SignalSet};
 use crate::fd::OpenFile;
 use crate::fd::console::Console;
 use crate::fd::pipe::PipeEnd;
+use crate::host::owners::Owners;
 
 /// What the processes of one program share.
 #[derive(Default)]
@@ -30,6 +32,10 @@ pub(crate) struct ProcessTree {
     /// The [lower layer](crate::paths::lower), as pairs of a path that the program sees, without the leading `/`, and
     /// the path on the host that provides it.
     pub lower: RefCell<Vec<(String, PathBuf)>>,
+    /// The owners and the modes in the lower layer, if it states them.
+    pub owners: Option<Arc<Owners>>,
+    /// Those with which the main process starts.
+    pub credentials: Credentials,
     /// Present if the program is a test.
     pub test: Option<TestState>,
     /// The processes that have not ended, oldest first.
@@ -62,7 +68,7 @@ impl ProcessTree {
     pub(crate) async fn terminate(&self) {
         let processes = self.processes();
         for process in &processes {
-            process.send(SigInfo::from_process(libc::SIGTERM, libc::SI_USER, INIT));
+            process.send(SigInfo::from_init(libc::SIGTERM));
         }
         for process in processes {
             process.ended().await;

@@ -18,7 +18,6 @@ use seedbed_core::trace::OutputStream;
 use seedbed_core::world::{self, Crash};
 
 use super::executable::file_name;
-use crate::abi::INIT;
 use crate::abi::signal::{SigInfo, set_of};
 use crate::exec;
 use crate::monitor::{assertions, failures};
@@ -119,6 +118,20 @@ impl Program {
     /// This has no effect with a [root directory](Program::root), or if the executable is not in an installation.
     pub fn install(mut self, executable: &str) -> Program {
         self.0.installed.push(executable.into());
+        self
+    }
+
+    /// Runs the program as `USER` or `USER:GROUP`, like Docker's `--user`. See [Users](super#users).
+    ///
+    /// Each part is a number, or a name in the program's `/etc/passwd` or `/etc/group`. These are the files of its
+    /// [root directory](Program::root), if it has one. Without a group, the user has all groups that they state. `HOME`
+    /// defaults to the user's home directory. An unknown name ends the run with an error of the harness.
+    ///
+    /// ```
+    /// let server = seedbed::program::Program::new("redis-server").root("images/redis").user("redis");
+    /// ```
+    pub fn user(mut self, user: &str) -> Program {
+        self.0.user = Some(user.to_owned());
         self
     }
 
@@ -456,7 +469,7 @@ impl Child {
     pub fn signal(&self, signal: i32) {
         assert!((1..=64).contains(&signal), "expected a signal number from 1 to 64, found {signal}");
         if let Some(process) = &self.0 {
-            process.send(SigInfo::from_process(signal, libc::SI_USER, INIT));
+            process.send(SigInfo::from_init(signal));
         }
     }
 

@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use seedbed_core::api::fs;
-use seedbed_core::devices::disk::{Caller, Disk, Follow, ROOT};
+use seedbed_core::devices::disk::{Attributes, Caller, Disk, Follow, ROOT};
 use seedbed_core::programs::HostFiles;
 use seedbed_core::world;
 
 use crate::host::files::to_text;
 
-/// A copy of the files, directories and symbolic links on a node's disk, with their modes and modification times. Use
-/// it to perform an expensive setup step, such as `initdb`, only once in a separate simulation, and to start other runs
-/// from the result.
+/// A copy of the files, directories and symbolic links on a node's disk, with their modes, owners and modification
+/// times. Use it to perform an expensive setup step, such as `initdb`, only once in a separate simulation, and to start
+/// other runs from the result.
 ///
 /// Hard links, FIFOs and sockets are kept. Holes are filled with zeros.
 ///
@@ -38,9 +38,7 @@ pub struct DiskImage {
 
 struct Entry {
     path: String,
-    /// The type and the permissions.
-    mode: u32,
-    modified: i64,
+    attributes: Attributes,
     contents: Contents,
 }
 
@@ -81,8 +79,9 @@ impl DiskImage {
                     Contents::Special(None)
                 };
                 first_names.entry(metadata.inode).or_insert_with(|| path.clone());
-                let (mode, modified) = (metadata.attributes.mode, metadata.attributes.mtime);
-                entries.push(Entry { path, mode, modified, contents });
+                let Attributes { mode, owner, mtime, .. } = metadata.attributes;
+                let attributes = Attributes { owner, ..Attributes::new(mode, mtime) };
+                entries.push(Entry { path, attributes, contents });
             }
         }
 
@@ -110,9 +109,8 @@ impl DiskImage {
 
 impl Entry {
     fn restore(&self, disk: &mut Disk) -> io::Result<()> {
-        let Entry { path, mode, modified, contents } = self;
-        let caller = Caller { now: *modified, is_unprivileged: false };
-        let find = |path| disk.namespace().walk(ROOT, path, Follow::Never, caller)?.complete();
+        let Entry { path, attributes, contents } = self;
+        let find = |path| disk.namespace().walk(ROOT, path, Follow::Never, Caller::default())?.complete();
         let exists = || io::Error::from_raw_os_error(libc::EEXIST);
         let at = find(path)?;
         if at.entry()?.is_some() {
@@ -120,13 +118,13 @@ impl Entry {
         }
         match contents {
             Contents::Directory => {
-                let is_created = disk.provide_directory(&at, mode & 0o7777, *modified);
+                let is_created = disk.provide_directory(&at, *attributes, None);
                 if is_created { Ok(()) } else { Err(exists()) }
             }
-            Contents::File(bytes) => disk.provide_file(&at, bytes, mode & 0o7777, *modified).map(drop),
+            Contents::File(bytes) => disk.provide_file(&at, bytes, *attributes).map(drop),
             Contents::HardLink(first) => disk.provide_link(&find(first)?, &at),
             Contents::Special(target) => {
-                disk.provide_special(&at, *mode, target.as_deref(), *modified);
+                disk.provide_special(&at, target.as_deref(), *attributes);
                 Ok(())
             }
         }

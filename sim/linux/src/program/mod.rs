@@ -77,8 +77,8 @@
 //!
 //! # The node
 //!
-//! A program runs as user 1000 on a node with the network interfaces `lo` and `eth0`. In addition to the node's disk,
-//! it sees these files:
+//! A program runs on a node with the network interfaces `lo` and `eth0`. In addition to the node's disk, it sees these
+//! files:
 //!
 //! | path | contents |
 //! |---|---|
@@ -102,6 +102,20 @@
 //! Each node has a name server at 127.0.0.53. It resolves the name of a node to its IPv4 address, the name of a role to
 //! the addresses of all its nodes, and an address to its name.
 //!
+//! # Users
+//!
+//! A program runs as user 1000, unless it is given a [user](Program::user). Threads have Linux's user ids, groups and
+//! capabilities, which decide their access to files, shared memory and the signals of other processes. So a program can
+//! start as root, change owners, and drop its privileges. As in a container, root cannot mount, set the clock or raise a
+//! hard limit. Nor can it create devices, open raw sockets or call `chroot`.
+//!
+//! A file has an owner if a program with a user has created it or called `chown` on it, or if it is in a root directory
+//! with a [table of owners](OWNERS). Any other file, and `/` itself, belongs to whoever uses it.
+//!
+//! Unlike on Linux, a write does not clear the set-user-ID bit, and anyone may read a process's files in `/proc` or
+//! change its limits and its priority. A relative path to a file that is not on the disk may need search permission
+//! above the working directory too.
+//!
 //! # Files
 //!
 //! The root directory of a program is its node's disk. See [`fs`](seedbed_core::api::fs) for what survives a crash.
@@ -111,9 +125,8 @@
 //! |---|---|
 //! | hard and symbolic links, `renameat2`, `O_TMPFILE` with `linkat` | These are directory operations, which a crash may lose until the directory is synced. Exchanging two names is atomic. |
 //! | the order of a directory listing | The order is drawn from the seed. Like a hash order, it stays the same throughout the run. |
-//! | modes | A program runs as user 1000 and owns all files, so the owner's permission bits apply. `chown` to another user fails with `EPERM`. |
 //! | times | Timestamps follow the node's wall clock with nanosecond resolution. Reads do not change the access time, as with `noatime`. |
-//! | modes and times in a crash | They always survive, although Linux may lose an unsynced `chmod`. |
+//! | modes, owners and times in a crash | They always survive, although Linux may lose an unsynced `chmod`. |
 //! | `fallocate` | It can reserve space, punch holes and zero ranges. It cannot collapse or insert ranges. |
 //! | `O_DIRECT` | Offsets, lengths and addresses must be multiples of 512, or the call fails with `EINVAL`. A write is still not durable until it is synced. |
 //! | `POSIX_FADV_DONTNEED`, a direct read | Both evict the pages that a failed sync left in the cache, for the whole file. |
@@ -277,3 +290,5 @@ pub use go::{GoCommand, GoPackage, scratch_directory};
 pub use image::DiskImage;
 pub use seedbed_core::programs::ExecutableError;
 pub use test_target::TestTarget;
+
+pub use crate::host::owners::OWNERS;

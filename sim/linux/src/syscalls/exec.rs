@@ -6,17 +6,17 @@
 use libc::{AT_EMPTY_PATH, AT_SYMLINK_NOFOLLOW, O_RDONLY, S_IFLNK, S_IFMT};
 use loader::{LoadError, MAX_ARGUMENTS, PAGE};
 use seedbed_core::base::Errno;
-use seedbed_core::devices::disk::Follow;
+use seedbed_core::devices::disk::{Attributes, Caller, Follow};
 use seedbed_core::world;
 
 use super::open::open_existing;
 use crate::abi::errno::*;
 use crate::abi::{Fd, Ptr, Result, require};
 use crate::binfmt::{self, Invocation, MAX_SCRIPTS};
-use crate::fd::Object;
 use crate::fd::regular::{Contents, ReadOnly};
+use crate::fd::{Object, OpenFile};
 use crate::host::declined::decline;
-use crate::paths::{self, PathArg, Resolved, caller};
+use crate::paths::{self, PathArg, Resolved};
 use crate::process::{Exe, ExecFile, FollowUp, Thread, random_stream};
 
 /// The most bytes of one argument or variable, with its NUL: Linux's `MAX_ARG_STRLEN`.
@@ -27,7 +27,7 @@ const MAX_COPY: u64 = 1 << 30;
 
 pub(super) async fn execveat(thread: &Thread, name: PathArg, [args, env]: [Ptr<usize>; 2], flags: i32) -> Result<()> {
     require(flags & !(AT_EMPTY_PATH | AT_SYMLINK_NOFOLLOW) == 0, EINVAL)?;
-    let file = open(thread, name.existing(thread, flags)?).await?;
+    let (file, mut attributes) = open(thread, name.existing(thread, flags)?).await?;
 
     // `named` is the path that an interpreter gets for its script. execveat(2) specifies the forms with `/dev/fd`.
     let (named, path) = match paths::read_path(thread, name.path) {
@@ -54,7 +54,9 @@ pub(super) async fn execveat(thread: &Thread, name: PathArg, [args, env]: [Ptr<u
         let Some(interpreter) = invocation.pass_to_interpreter() else {
             let stream = random_stream(process.id, process.execs.get() + 1);
             let is_sanitized = invocation.exe.file.contents.sanitizer().is_some();
-            let loaded = match invocation.load(&process.tree, stream, process.limits.soft(libc::RLIMIT_STACK)) {
+            let (credentials, stack) =
+                (thread.credentials_after_exec(attributes), process.limits.soft(libc::RLIMIT_STACK));
+            let loaded = match invocation.load(&process.tree, credentials, stream, stack) {
                 // Linux would have run this executable, so the report must say why the simulator has not.
                 Err(LoadError::Program(why)) if is_sanitized => return Err(decline(why, EPERM)),
                 loaded => loaded.map_err(errno_of)?,
@@ -62,7 +64,9 @@ pub(super) async fn execveat(thread: &Thread, name: PathArg, [args, env]: [Ptr<u
             thread.call.follow_up.set(Some(FollowUp::Exec(Box::new(loaded))));
             return Ok(());
         };
-        invocation.exe.file = open(thread, paths::resolve(thread, Fd::CWD, &interpreter, Follow::Always)?).await?;
+        // The set-user-ID bit of a script has no effect, but that of its interpreter has.
+        (invocation.exe.file, attributes) =
+            open(thread, paths::resolve(thread, Fd::CWD, &interpreter, Follow::Always)?).await?;
     }
     Err(ELOOP)
 }
@@ -82,13 +86,23 @@ fn read_strings(thread: &Thread, array: Ptr<usize>, room: &mut usize) -> Result<
 }
 
 /// Checks that the process may execute a file, and reads it.
-async fn open(thread: &Thread, resolved: Resolved) -> Result<ExecFile> {
+async fn open(thread: &Thread, resolved: Resolved) -> Result<(ExecFile, Attributes)> {
     let metadata = resolved.metadata().await?;
     // Only a regular file can be executed. A symbolic link gets here only with `AT_SYMLINK_NOFOLLOW`.
     require(metadata.is_file(), if metadata.attributes.mode & S_IFMT == S_IFLNK { ELOOP } else { EACCES })?;
-    caller().may(libc::X_OK, metadata.attributes)?;
+    thread.caller().may(libc::X_OK, metadata.attributes)?;
+    Ok((read(thread, resolved, metadata.len).await?, metadata.attributes))
+}
 
-    let open = open_existing(thread, resolved, O_RDONLY).await?;
+/// Reads an executable, which needs no read permission.
+async fn read(thread: &Thread, mut resolved: Resolved, len: u64) -> Result<ExecFile> {
+    if let Resolved::Disk(dentry) = &mut resolved {
+        dentry.caller = Caller::default();
+    }
+    let open = match resolved {
+        Resolved::File(file) => OpenFile::new(Object::ReadOnly(file), O_RDONLY),
+        resolved => open_existing(thread, resolved, O_RDONLY).await?,
+    };
     let path = match &open.object {
         Object::ReadOnly(ReadOnly { path, contents: Contents::Host(file), .. }) => {
             return binfmt::of_host(thread.process.program(), path.clone(), file.path().to_owned()).map_err(errno_of);
@@ -98,9 +112,9 @@ async fn open(thread: &Thread, resolved: Resolved) -> Result<ExecFile> {
         Object::Memory(file) => file.path.clone(),
         _ => unreachable!("it is a regular file"),
     };
-    require(metadata.len <= MAX_COPY, ENOMEM)?;
+    require(len <= MAX_COPY, ENOMEM)?;
     let mut bytes = Vec::new();
-    open.read_at(0, metadata.len as usize, &mut bytes).await?;
+    open.read_at(0, len as usize, &mut bytes).await?;
     binfmt::of_node(&path, &bytes).map_err(errno_of)
 }
 

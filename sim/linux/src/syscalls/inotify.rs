@@ -20,7 +20,7 @@ use crate::abi::{Fd, Ptr, Result, Sysno, require};
 use crate::fd::Object;
 use crate::fd::inotify::{CloseNotice, Inotify, Subject};
 use crate::paths::copy_up::writable;
-use crate::paths::{self, PathArg, Resolved, caller};
+use crate::paths::{self, PathArg, Resolved};
 use crate::process::Thread;
 
 pub(super) fn init(thread: &Thread, flags: i32) -> Result<Fd> {
@@ -40,7 +40,7 @@ pub(super) async fn add_watch(thread: &Thread, fd: Fd, name: PathArg, mask: u32)
     // the watch would miss that change.
     let status = writable(thread, name.existing(thread, flags)?)?.metadata().await?;
     require(mask & IN_ONLYDIR == 0 || status.is_dir(), ENOTDIR)?;
-    caller().may(libc::R_OK, status.attributes)?;
+    thread.caller().may(libc::R_OK, status.attributes)?;
     instance.add_watch(status.inode, mask)
 }
 
@@ -83,6 +83,7 @@ impl Effect {
             splice | copy_file_range => Effect::Transfer { from: Some(0), to: Some(2) },
             truncate | ftruncate | fallocate => Effect::Change(IN_MODIFY),
             chmod | fchmod | fchmodat | fchmodat2 | utime | utimes | futimesat | utimensat => Effect::Change(IN_ATTRIB),
+            chown | fchown | fchownat => Effect::Change(IN_ATTRIB),
             mkdir | mkdirat | mknod | mknodat | symlink | symlinkat => Effect::Create,
             link | linkat => Effect::Link,
             unlink | unlinkat | rmdir => Effect::Remove,

@@ -5,7 +5,7 @@
 //!
 //! The order of the checks in a handler matters, because it decides which error a call gets if it has several. A
 //! feature that is not simulated is *declined*: `decline` lists it in the report of the run, and returns the error that
-//! a kernel without the feature gives. Programs run as an unprivileged user, so whatever needs a capability fails.
+//! a kernel without the feature gives. Whatever needs a capability that `abi::capability` lacks fails even for root.
 //!
 //! | file | calls |
 //! |---|---|
@@ -13,7 +13,7 @@
 //! | `read_write`, `splice` | read(2), write(2) and their relatives; transfers between two descriptors |
 //! | `fcntl`, `ioctl`, `locks` | dup(2), fcntl(2) and ioctl(2); flock(2) and record locks |
 //! | `open`, `openat2`, `namei`, `readdir` | opening and resizing files; creating, removing and moving names; directories |
-//! | `stat`, `sync` | status, modes and times; durability |
+//! | `stat`, `sync` | status, modes, owners and times; durability |
 //! | `inotify` | watches, and the events that the other calls cause |
 //! | `net` | sockets |
 //! | `events`, `select`, `eventpoll` | pipes and event counters; poll(2) and select(2); epoll(7) |
@@ -21,8 +21,11 @@
 //! | `fork`, `exec`, `exit`, `pid` | the start and the end of threads and processes; process groups and pidfds |
 //! | `futex`, `sched`, `signal` | the waits of threads, their scheduling, and signals |
 //! | `time`, `timers` | clocks and sleeps; timers of all kinds |
-//! | `sys` | the identity and the limits of a process, and the description of the node |
+//! | `credentials`, `capability` | user ids and groups; capabilities |
+//! | `sys` | the limits of a process, and the description of the node |
 
+mod capability;
+mod credentials;
 mod eventpoll;
 mod events;
 mod exec;

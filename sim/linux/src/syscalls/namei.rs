@@ -33,10 +33,10 @@ pub(super) fn readlinkat(thread: &Thread, name: PathArg, into: Ptr<u8>, size: i3
 }
 
 /// Creates a regular file, a FIFO or a socket, and returns the number of its inode.
-pub(super) async fn create_node(name: Name, mode: u32) -> Result<u64> {
+pub(super) async fn create_node(thread: &Thread, name: Name, mode: u32) -> Result<u64> {
     match name {
         Name::Disk(at) => Ok(names::mknod(&at, mode).await?),
-        Name::SharedMemory(name) => Ok(Tmpfs::of_node().create_at(&name, mode)?.inode),
+        Name::SharedMemory(name) => Ok(Tmpfs::of_node().create_at(&thread.caller(), &name, mode)?.inode),
     }
 }
 
@@ -45,7 +45,7 @@ pub(super) async fn mkdirat(thread: &Thread, name: PathArg, mode: u32) -> Result
     let mode = mode & 0o1777 & !thread.process.fs.umask.get();
     match name.new_name(thread)? {
         Name::Disk(at) => Ok(names::mkdir(&at, mode).await?),
-        Name::SharedMemory(name) => Tmpfs::of_node().create_at(&name, libc::S_IFDIR | mode).map(drop),
+        Name::SharedMemory(name) => Tmpfs::of_node().create_at(&thread.caller(), &name, libc::S_IFDIR | mode).map(drop),
     }
 }
 
@@ -59,7 +59,7 @@ pub(super) async fn mknodat(thread: &Thread, name: PathArg, mode: u32) -> Result
     };
     let name = name.new_name(thread)?;
     let permissions = mode & 0o7777 & !thread.process.fs.umask.get();
-    create_node(name, file_type | permissions).await?;
+    create_node(thread, name, file_type | permissions).await?;
     Ok(())
 }
 
@@ -67,9 +67,9 @@ pub(super) async fn symlinkat(thread: &Thread, target: Ptr<u8>, name: PathArg) -
     let target = read_path(thread, target)?;
     match name.new_name(thread)? {
         Name::Disk(at) => Ok(names::symlink(&target, &at).await?),
-        Name::SharedMemory(name) => {
-            Tmpfs::of_node().create_at(&name, libc::S_IFLNK | 0o777)?.write_at(&path_to_bytes(&target), 0)
-        }
+        Name::SharedMemory(name) => Tmpfs::of_node()
+            .create_at(&thread.caller(), &name, libc::S_IFLNK | 0o777)?
+            .write_at(&path_to_bytes(&target), 0),
     }
 }
 
@@ -84,7 +84,7 @@ pub(super) async fn linkat(thread: &Thread, from: PathArg, to: PathArg, flags: i
             let file = Tmpfs::of_node().get(&from)?;
             // A directory cannot have hard links.
             require(!file.metadata().is_dir(), EPERM)?;
-            Tmpfs::of_node().link(&to, file)
+            Tmpfs::of_node().link(&thread.caller(), &to, file)
         }
         _ => Err(EXDEV),
     }
@@ -95,7 +95,7 @@ pub(super) async fn unlinkat(thread: &Thread, name: PathArg, flags: i32) -> Resu
     let removes_directory = flags & libc::AT_REMOVEDIR != 0;
     let dentry = match name.removable(thread)? {
         Name::Disk(dentry) => dentry,
-        Name::SharedMemory(name) => return Tmpfs::of_node().remove(&name, removes_directory),
+        Name::SharedMemory(name) => return Tmpfs::of_node().remove(&thread.caller(), &name, removes_directory),
     };
 
     // A directory is empty only if the lower layer has no entries in it either. Copying those to the disk lets the disk
@@ -122,7 +122,9 @@ pub(super) async fn renameat(thread: &Thread, from: PathArg, to: PathArg, flags:
     };
     let (from, to) = match (from.removable(thread)?, to.removable(thread)?) {
         (Name::Disk(from), Name::Disk(to)) => (from, to),
-        (Name::SharedMemory(from), Name::SharedMemory(to)) => return Tmpfs::of_node().rename(&from, &to, how),
+        (Name::SharedMemory(from), Name::SharedMemory(to)) => {
+            return Tmpfs::of_node().rename(&thread.caller(), &from, &to, how);
+        }
         _ => return Err(EXDEV),
     };
 

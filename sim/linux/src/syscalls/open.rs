@@ -28,7 +28,7 @@ use crate::fd::{Object, OpenFile};
 use crate::host::declined::decline;
 use crate::paths::copy_up::writable;
 use crate::paths::generated::Setting;
-use crate::paths::{self, PathArg, Resolved, caller};
+use crate::paths::{self, PathArg, Resolved};
 use crate::process::Thread;
 
 /// The kernel's value of this flag, which a 64-bit kernel adds to every open(2). The C library defines it as 0.
@@ -172,7 +172,9 @@ async fn open_fifo(thread: &Thread, inode: u64, request: Request) -> Result<Obje
 /// Opens or creates a name in `/dev/shm`.
 async fn open_shared_memory(thread: &Thread, name: String, request: Request) -> Result<Object> {
     let file = match Tmpfs::of_node().get(&name) {
-        Err(_) if request.has(O_CREAT) => return Tmpfs::of_node().create_at(&name, request.mode).map(Object::Memory),
+        Err(_) if request.has(O_CREAT) => {
+            return Tmpfs::of_node().create_at(&thread.caller(), &name, request.mode).map(Object::Memory);
+        }
         found => found?,
     };
     require(!request.has(O_CREAT | O_EXCL), EEXIST)?;
@@ -186,13 +188,13 @@ async fn open_shared_memory(thread: &Thread, name: String, request: Request) -> 
         libc::S_IFLNK => Err(ELOOP),
         S_IFSOCK => Err(ENXIO),
         S_IFIFO => open_fifo(thread, file.inode, request).await,
-        _ => reopen_memory(file, request),
+        _ => reopen_memory(thread, file, request),
     }
 }
 
 /// Opens a regular file in memory that exists already.
-fn reopen_memory(file: Rc<MemoryFile>, request: Request) -> Result<Object> {
-    caller().may(request.access(), file.attributes.get())?;
+fn reopen_memory(thread: &Thread, file: Rc<MemoryFile>, request: Request) -> Result<Object> {
+    thread.caller().may(request.access(), file.attributes.get())?;
     if request.has(O_TRUNC) {
         file.set_len(0)?;
     }
@@ -205,7 +207,10 @@ fn open_over_disk(thread: &Thread, resolved: Resolved, request: Request) -> Resu
     match resolved {
         Resolved::Directory(_) if request.has(O_TMPFILE) => Err(EOPNOTSUPP),
         Resolved::Directory(_) if request.writes() || request.has(O_CREAT) => Err(EISDIR),
-        Resolved::Directory(directory) => Ok(Object::Directory(directory)),
+        Resolved::Directory(directory) => {
+            thread.caller().may(request.access(), directory.metadata().attributes)?;
+            Ok(Object::Directory(directory))
+        }
         _ if request.has(O_DIRECTORY) => Err(ENOTDIR),
         Resolved::Device(device) => Ok(Object::stream(device)),
         // A few files in `/proc` are settings that can be written.
@@ -214,17 +219,20 @@ fn open_over_disk(thread: &Thread, resolved: Resolved, request: Request) -> Resu
             Setting::at(thread, &file.path).map(Object::stream).ok_or_else(declined)
         }
         Resolved::File(_) if request.writes() => Err(EROFS),
-        Resolved::File(file) => Ok(Object::ReadOnly(file)),
-        Resolved::Open(file) => reopen(&file, request),
+        Resolved::File(file) => {
+            thread.caller().may(request.access(), file.metadata.attributes)?;
+            Ok(Object::ReadOnly(file))
+        }
+        Resolved::Open(file) => reopen(thread, &file, request),
         Resolved::Link { .. } => Err(ELOOP),
         Resolved::Disk(_) | Resolved::SharedMemory(_) => unreachable!("the caller opens these"),
     }
 }
 
 /// Opens a link in `/proc/self/fd`. As on Linux, that is impossible for a socket and for an anonymous inode.
-fn reopen(file: &OpenFile, request: Request) -> Result<Object> {
+fn reopen(thread: &Thread, file: &OpenFile, request: Request) -> Result<Object> {
     if let Object::Memory(memory) = &file.object {
-        return reopen_memory(memory.clone(), request);
+        return reopen_memory(thread, memory.clone(), request);
     }
     if let Some(output) = file.downcast::<Output>() {
         return Ok(Object::stream(output.clone()));

@@ -157,7 +157,8 @@ pub(super) async fn write_to(
 ) -> Result {
     match &file.object {
         Object::Socket(socket) => {
-            let envelope = Envelope { flags: message_flags(flags), process: thread.process.id, ..Envelope::default() };
+            let envelope =
+                Envelope { flags: message_flags(flags), credentials: thread.as_sender(), ..Envelope::default() };
             send(thread, file, &**socket, bytes, envelope).await
         }
         Object::Stream(stream) => {

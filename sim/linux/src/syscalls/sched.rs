@@ -6,7 +6,7 @@ use std::rc::Rc;
 use libc::{SCHED_BATCH, SCHED_FIFO, SCHED_IDLE, SCHED_OTHER, SCHED_RR};
 
 use crate::abi::errno::*;
-use crate::abi::{Ptr, Result, USER, require};
+use crate::abi::{Ptr, Result, require};
 use crate::process::{Process, Scheduling, Thread};
 
 /// The thread that an argument names, where 0 is the caller.
@@ -92,7 +92,10 @@ fn targets(thread: &Thread, which: i32, who: i32) -> Result<Vec<Rc<Thread>>> {
         // On Linux the nice value belongs to a thread, so this selects only one.
         libc::PRIO_PROCESS => Ok(vec![target(thread, who).map_err(|_| ESRCH)?]),
         libc::PRIO_PGRP => threads_of(table.group(if who == 0 { own_group } else { who })),
-        libc::PRIO_USER => threads_of(table.select(|_| [0, USER].contains(&(who as u32)))),
+        libc::PRIO_USER => {
+            let user = if who == 0 { thread.credentials().user.real } else { who as u32 };
+            threads_of(table.select(|process| process.user.get().real == user))
+        }
         _ => Err(EINVAL),
     }
 }

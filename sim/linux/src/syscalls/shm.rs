@@ -6,10 +6,11 @@ use std::rc::Rc;
 
 use libc::{IPC_CREAT, IPC_EXCL, IPC_PRIVATE, PROT_READ, PROT_WRITE, R_OK, SHM_RDONLY, SHM_REMAP, W_OK};
 use loader::{MapRequest, PAGE};
+use seedbed_core::devices::disk::{Attributes, Caller, Owner};
 
 use crate::abi::errno::*;
 use crate::abi::types::SegmentStatus;
-use crate::abi::{MEMORY, Ptr, Result, USER, require};
+use crate::abi::{MEMORY, Ptr, Result, require};
 use crate::fd::tmpfs::{Segment, Tmpfs};
 use crate::fd::{Object, OpenFile};
 use crate::host::declined::decline;
@@ -51,9 +52,10 @@ fn segments(thread: &Thread) -> Vec<Rc<Segment>> {
 /// `X_OK`.
 fn find(thread: &Thread, id: i32, access: i32) -> Result<Rc<Segment>> {
     let segment = segments(thread).into_iter().find(|segment| segment.id() == id).ok_or(EINVAL)?;
-    // All processes have the same user, so only the owner's permissions matter.
-    let permitted = (segment.status.get().mode >> 6) as i32;
-    require(permitted & access == access, EACCES)?;
+    let SegmentStatus { mode, owners: [user, group, ..], .. } = segment.status.get();
+    let attributes = Attributes { mode, owner: Some(Owner { user, group }), ..Attributes::default() };
+    // The mode binds root too, which lacks `CAP_IPC_OWNER`.
+    Caller { overrides_modes: false, ..thread.caller() }.may(access, attributes)?;
     Ok(segment)
 }
 
@@ -75,9 +77,10 @@ pub(super) fn shmget(thread: &Thread, key: i32, len: u64, flags: i32) -> Result<
     }
 
     let tmpfs = Tmpfs::of_node();
+    let Owner { user, group } = thread.caller().ids;
     let status = SegmentStatus {
         key,
-        owners: [USER; 4],
+        owners: [user, group, user, group],
         mode: flags as u32 & 0o777,
         len,
         changed: now(),
@@ -141,6 +144,7 @@ pub(super) fn shmctl(thread: &Thread, id: i32, operation: i32, at: Ptr<SegmentSt
     }
     let segment = find(thread, id, if operation == libc::IPC_STAT { R_OK } else { 0 })?;
     let old = segment.status.get();
+    require(operation == libc::IPC_STAT || old.owners[0] == thread.credentials().user.effective, EPERM)?;
     match operation {
         libc::IPC_STAT => thread.write(at, SegmentStatus { attachments: attachments(thread, &segment), ..old })?,
         libc::IPC_SET => {

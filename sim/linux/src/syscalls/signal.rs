@@ -6,6 +6,7 @@ use seedbed_core::base::wait_queue::IN;
 
 use super::events::DESCRIPTOR_FLAGS;
 use super::pid;
+use crate::abi::capability::CAP_KILL;
 use crate::abi::errno::*;
 use crate::abi::signal::{Action, SIGNALS, SIGRTMIN, SigInfo, SignalSet, UNBLOCKABLE, set_of};
 use crate::abi::time::Timespec;
@@ -114,14 +115,24 @@ pub(super) fn signalfd(thread: &Thread, fd: Fd, signals: SignalSet, flags: i32) 
     Ok(fd)
 }
 
+/// Whether a thread has the permission to send a signal to a process: see kill(2).
+fn may_signal(sender: &Thread, process: &Process, signal: i32) -> bool {
+    let (own, other) = (sender.credentials().user, process.user.get());
+    sender.process.id == process.id
+        || [own.real, own.effective].iter().any(|id| [other.real, other.saved].contains(id))
+        || sender.is_capable(CAP_KILL)
+        || (signal == libc::SIGCONT && sender.process.relations.session == process.relations.session)
+}
+
 /// Sends a signal to a process, or to one of its threads.
-fn send(process: &Process, target: Option<i32>, info: SigInfo) -> Result<()> {
+fn send(sender: &Thread, process: &Process, target: Option<i32>, info: SigInfo) -> Result<()> {
     let target = target.map(|id| process.thread(id)).transpose()?;
-    // Signal 0 only asks whether the target exists.
+    require(info.signal == 0 || SIGNALS.contains(&info.signal), EINVAL)?;
+    require(may_signal(sender, process, info.signal), EPERM)?;
+    // Signal 0 only makes these checks.
     if info.signal == 0 {
         return Ok(());
     }
-    require(SIGNALS.contains(&info.signal), EINVAL)?;
     if info.signal >= SIGRTMIN && process.queued_signals() as u64 >= process.limits.soft(libc::RLIMIT_SIGPENDING) {
         // The queue is full. That is an error for sigqueue(3) and tgkill(2), but kill(2) never reports it.
         return require(info.code == SI_USER, EAGAIN);
@@ -142,11 +153,12 @@ pub(super) fn kill(thread: &Thread, id: i32, signal: i32) -> Result<()> {
         -1 => table.select(|process| process.id != sender.id),
         _ => table.process_or_group(id),
     };
-    require(!targets.is_empty(), ESRCH)?;
-    for process in &targets {
-        send(process, None, SigInfo::from_process(signal, SI_USER, sender.id))?;
+    // One delivery is a success. A signal to all processes is even one if the caller may signal none of them.
+    let results = targets.iter().map(|process| send(thread, process, None, thread.signal_info(signal, SI_USER)));
+    match results.reduce(Result::or).ok_or(ESRCH)? {
+        Err(EPERM) if id == -1 => Ok(()),
+        result => result,
     }
-    Ok(())
 }
 
 /// tgkill(2), or tkill(2) if no process is given.
@@ -156,7 +168,7 @@ pub(super) fn tgkill(thread: &Thread, process: Option<i32>, target: i32, signal:
         Some(id) => thread.process.table().get(id)?,
         None => pid::target(thread, target)?,
     };
-    send(&process, Some(target), SigInfo::from_process(signal, SI_TKILL, thread.process.id))
+    send(thread, &process, Some(target), thread.signal_info(signal, SI_TKILL))
 }
 
 pub(super) fn pidfd_send_signal(thread: &Thread, fd: Fd, signal: i32, info: Ptr<SigInfo>, flags: u32) -> Result<()> {
@@ -173,5 +185,5 @@ pub(super) fn queue(thread: &Thread, process: i32, target: Option<i32>, signal: 
     if info.code >= 0 || info.code == SI_TKILL {
         require(target.unwrap_or(process) == thread.id, EPERM)?;
     }
-    send(&*thread.process.table().get(process)?, target, info)
+    send(thread, &*thread.process.table().get(process)?, target, info)
 }

@@ -1,20 +1,22 @@
 //! stat(2), statfs(2) and access(2), and the calls that change the mode, the owner and the times of a file.
-//!
-//! All files belong to the one user that programs run as.
 
-use libc::{AT_EMPTY_PATH, AT_NO_AUTOMOUNT, AT_SYMLINK_NOFOLLOW, S_IFMT, UTIME_NOW, UTIME_OMIT};
+use libc::{
+    AT_EMPTY_PATH, AT_NO_AUTOMOUNT, AT_SYMLINK_NOFOLLOW, S_IFMT, S_ISGID, S_ISUID, S_IXGRP, UTIME_NOW, UTIME_OMIT, W_OK,
+};
 use seedbed_core::api::fs::{Metadata, names};
-use seedbed_core::devices::disk::{Attributes, FileSystem};
+use seedbed_core::devices::disk::{Attributes, FileSystem, Owner};
 use seedbed_core::world;
 
+use super::credentials::given;
+use crate::abi::capability::{CAP_CHOWN, CAP_FOWNER, CAP_FSETID};
 use crate::abi::errno::*;
 use crate::abi::stat::{BLOCK, SECOND, Stat, Statfs, Statx};
 use crate::abi::time::{Timespec, Timeval};
-use crate::abi::{Fd, MEMORY, Ptr, Result, USER, require};
+use crate::abi::{Fd, MEMORY, Ptr, Result, require};
 use crate::fd::Object;
 use crate::fd::tmpfs::{MemoryFile, Tmpfs};
 use crate::paths::copy_up::writable;
-use crate::paths::{PathArg, Resolved, caller, of_descriptor};
+use crate::paths::{PathArg, Resolved, of_descriptor};
 use crate::process::Thread;
 
 /// The flags that say which file a path names.
@@ -31,20 +33,29 @@ async fn status(thread: &Thread, name: PathArg, flags: i32) -> Result<Metadata> 
 }
 
 pub(super) async fn fstatat(thread: &Thread, name: PathArg, into: Ptr<Stat>, flags: i32) -> Result<()> {
-    thread.write(into, Stat::from(&status(thread, name, flags).await?))
+    thread.write(into, Stat::new(&status(thread, name, flags).await?, &thread.caller()))
 }
 
 pub(super) async fn statx(thread: &Thread, name: PathArg, flags: i32, into: Ptr<Statx>) -> Result<()> {
-    thread.write(into, Statx::from(&status(thread, name, flags).await?))
+    thread.write(into, Statx::new(&status(thread, name, flags).await?, &thread.caller()))
 }
 
 pub(super) async fn fstat(thread: &Thread, fd: Fd, into: Ptr<Stat>) -> Result<()> {
-    thread.write(into, Stat::from(&thread.file(fd)?.metadata().await?))
+    thread.write(into, Stat::new(&thread.file(fd)?.metadata().await?, &thread.caller()))
 }
 
 pub(super) async fn faccessat(thread: &Thread, name: PathArg, wanted: i32, flags: i32) -> Result<()> {
     require(wanted & !0o7 == 0 && flags & !(LOOKUP_FLAGS | libc::AT_EACCESS) == 0, EINVAL)?;
-    Ok(caller().may(wanted, status(thread, name, flags & LOOKUP_FLAGS).await?.attributes)?)
+    let own = thread.credentials().clone();
+    if flags & libc::AT_EACCESS == 0 {
+        thread.set_credentials(own.of_real_user());
+    }
+    let (file, caller) = (name.existing(thread, flags), thread.caller());
+    thread.set_credentials(own);
+
+    let file = file?;
+    caller.may(wanted, file.metadata().await?.attributes)?;
+    require(wanted & W_OK == 0 || !file.is_mounted(thread), EROFS)
 }
 
 /// The file that a call such as fchmod(2) acts on. A descriptor with `O_PATH` fails with `EBADF`.
@@ -59,15 +70,16 @@ pub(super) fn named_file(thread: &Thread, name: PathArg, flags: i32) -> Result<R
     name.existing(thread, flags)
 }
 
-/// Changes the mode or the times of a file. For a pipe or a socket the call succeeds, but nothing is stored.
+/// Changes the attributes of a file. For a pipe, a socket or a device the call succeeds, but nothing is stored.
 async fn change(
     thread: &Thread,
     file: Resolved,
     op: &'static str,
     new: &dyn Fn(Attributes) -> Attributes,
 ) -> Result<()> {
-    let in_memory =
-        |file: &MemoryFile| file.attributes.set(Attributes { ctime: caller().now, ..new(file.attributes.get()) });
+    let in_memory = |file: &MemoryFile| {
+        file.attributes.set(Attributes { ctime: thread.caller().now, ..new(file.attributes.get()) })
+    };
     match writable(thread, file)? {
         Resolved::Disk(dentry) => names::set_attributes(op, &dentry, new).await?,
         Resolved::SharedMemory(name) => in_memory(&*Tmpfs::of_node().get(&name)?),
@@ -77,22 +89,46 @@ async fn change(
             }
         }
         // On Linux the devices belong to root.
-        Resolved::Device(_) => return Err(EPERM),
+        Resolved::Device(_) => require(thread.is_capable(CAP_FOWNER), EPERM)?,
         Resolved::File(_) | Resolved::Directory(_) | Resolved::Link { .. } => return Err(EROFS),
     }
     Ok(())
 }
 
-pub(super) async fn chmod(thread: &Thread, file: Resolved, mode: u32) -> Result<()> {
+/// Whether a file of this group keeps its set-group-ID bit when the thread changes its mode.
+fn may_set_group_id(thread: &Thread, group: u32) -> bool {
+    thread.caller().is_in_group(group) || thread.is_capable(CAP_FSETID)
+}
+
+pub(super) async fn chmod(thread: &Thread, file: Resolved, mut mode: u32) -> Result<()> {
+    let (found, caller) = (file.metadata().await?, thread.caller());
     // The mode of a symbolic link cannot be changed.
-    require(!file.metadata().await?.is_symlink(), EOPNOTSUPP)?;
+    require(!found.is_symlink(), EOPNOTSUPP)?;
+    require(caller.acts_as_owner(found.attributes), EPERM)?;
+    if !may_set_group_id(thread, caller.owner_of(found.attributes).group) {
+        mode &= !S_ISGID;
+    }
     change(thread, file, "chmod", &|old| Attributes { mode: (old.mode & S_IFMT) | (mode & 0o7777), ..old }).await
 }
 
-/// chown(2). Without privileges, each id can only be set to the value that it has, or be left alone with -1. The file
-/// is passed only so that a failed lookup is reported first.
-pub(super) fn chown(_: Resolved, user: i32, group: i32) -> Result<()> {
-    require([user, group].iter().all(|id| [USER as i32, -1].contains(id)), EPERM)
+/// chown(2). Without `CAP_CHOWN`, the owner of a file can only give it to one of its own groups.
+pub(super) async fn chown(thread: &Thread, file: Resolved, user: i32, group: i32) -> Result<()> {
+    let (found, caller) = (file.metadata().await?, thread.caller());
+    let old = caller.owner_of(found.attributes);
+    let new = Owner { user: given(user).unwrap_or(old.user), group: given(group).unwrap_or(old.group) };
+    let stays_own = [old.user, new.user] == [caller.ids.user; 2] && (new == old || caller.is_in_group(new.group));
+    require([user, group] == [-1; 2] || stays_own || thread.is_capable(CAP_CHOWN), EPERM)?;
+    if caller.is_anonymous {
+        return Ok(());
+    }
+
+    let mut mode = found.attributes.mode;
+    if !found.is_dir() {
+        let keeps_group_bit = mode & S_IXGRP == 0 && may_set_group_id(thread, old.group);
+        mode &= if keeps_group_bit { !S_ISUID } else { !(S_ISUID | S_ISGID) };
+    }
+    require(mode == found.attributes.mode || caller.acts_as_owner(found.attributes), EPERM)?;
+    change(thread, file, "chown", &|old| Attributes { mode, owner: Some(new), ..old }).await
 }
 
 /// utimensat(2). With a null path it acts on the descriptor, as futimens(3) does. Without `times` it sets both times to
@@ -112,11 +148,17 @@ pub(super) async fn utimensat(thread: &Thread, name: PathArg, times: Option<[Tim
 
     let [atime, mtime] = times.map(|Timespec { seconds, nanos }| match nanos {
         UTIME_OMIT => Ok(None),
-        UTIME_NOW => Ok(Some(caller().now)),
+        UTIME_NOW => Ok(Some(thread.caller().now)),
         0..SECOND => Ok(Some(seconds.saturating_mul(SECOND).saturating_add(nanos))),
         _ => Err(EINVAL),
     });
     let (atime, mtime) = (atime?, mtime?);
+    let (attributes, caller) = (file.metadata().await?.attributes, thread.caller());
+    if !caller.acts_as_owner(attributes) {
+        // Whoever may write to a file may set both of its times to the present.
+        require(times.iter().all(|time| time.nanos == UTIME_NOW), EPERM)?;
+        caller.may(W_OK, attributes)?;
+    }
     let set =
         |old: Attributes| Attributes { atime: atime.unwrap_or(old.atime), mtime: mtime.unwrap_or(old.mtime), ..old };
     change(thread, file, "set_times", &set).await

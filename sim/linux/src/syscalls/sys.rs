@@ -1,12 +1,12 @@
-//! The calls on the credentials and the limits of a process, prctl(2), getrandom(2), and the calls that describe the
-//! system. No answer depends on the host.
+//! The calls on the limits of a process, prctl(2), getrandom(2), and the calls that describe the system. No answer
+//! depends on the host.
 
 use seedbed_core::api::node;
 
 use super::time::TIMER_SLACK;
 use crate::abi::errno::*;
 use crate::abi::types::Rlimit;
-use crate::abi::{FREE_MEMORY, MEMORY, Ptr, RELEASE, Result, USER, names, require, structures, text_field};
+use crate::abi::{FREE_MEMORY, MEMORY, Ptr, RELEASE, Result, require, structures, text_field};
 use crate::host::declined::decline;
 use crate::process::Thread;
 use crate::time::Clock;
@@ -67,63 +67,6 @@ pub(super) fn sysinfo(thread: &Thread, into: Ptr<SystemInformation>) -> Result<(
     thread.write(into, information)
 }
 
-/// setuid(2) and its relatives. A process without privileges can only set an id to the value that it has, or leave it
-/// alone with -1.
-pub(super) fn set_ids(ids: &[u32]) -> Result<()> {
-    // setuid(2) and setgid(2), which take a single id, do not accept -1.
-    require(ids != [u32::MAX], EINVAL)?;
-    require(ids.iter().all(|id| [USER, u32::MAX].contains(id)), EPERM)
-}
-
-/// getresuid(2) and getresgid(2).
-pub(super) fn get_ids(thread: &Thread, into: [Ptr<u32>; 3]) -> Result<()> {
-    for place in into {
-        thread.write(place, USER)?;
-    }
-    Ok(())
-}
-
-// The versions of capget(2) and capset(2): `_LINUX_CAPABILITY_VERSION_1` and its successors.
-const CAPABILITY_V1: i32 = 0x1998_0330;
-const CAPABILITY_V2: i32 = 0x2007_1026;
-const CAPABILITY_V3: i32 = 0x2008_0522;
-
-/// The length of the capability sets in a version, or `None` if it is unknown. There are three sets, which have 32 bits
-/// in the first version and 64 in the others.
-fn capability_sets_len(version: i32) -> Option<usize> {
-    match version {
-        CAPABILITY_V1 => Some(12),
-        CAPABILITY_V2 | CAPABILITY_V3 => Some(24),
-        _ => None,
-    }
-}
-
-/// capget(2). No process has any capabilities.
-pub(super) fn capget(thread: &Thread, header: Ptr<[i32; 2]>, into: Ptr<u8>) -> Result<()> {
-    let [version, process] = thread.read(header)?;
-    let Some(len) = capability_sets_len(version) else {
-        // Linux replaces an unknown version by its own. A call without a buffer only asks for that, and succeeds.
-        thread.write(header, [CAPABILITY_V3, process])?;
-        return require(into.is_null(), EINVAL);
-    };
-    if into.is_null() {
-        return Ok(());
-    }
-    super::sched::target(thread, process)?;
-    thread.write_bytes(into, &[0; 24][..len])
-}
-
-/// A process without capabilities can only drop them, which changes nothing.
-pub(super) fn capset(thread: &Thread, header: Ptr<[i32; 2]>, sets: Ptr<u8>) -> Result<()> {
-    let [version, process] = thread.read(header)?;
-    let Some(len) = capability_sets_len(version) else {
-        thread.write(header, [CAPABILITY_V3, process])?;
-        return Err(EINVAL);
-    };
-    let sets = thread.read_bytes(sets, len)?;
-    require([0, thread.id].contains(&process) && sets.iter().all(|byte| *byte == 0), EPERM)
-}
-
 /// personality(2). The domain is always `PER_LINUX`, which is 0, and `0xFFFFFFFF` only asks for it.
 pub(super) fn personality(persona: u32) -> Result<()> {
     require([0, u32::MAX].contains(&persona), EPERM).map_err(|error| decline("personality", error))
@@ -139,12 +82,11 @@ struct Setting {
     max: usize,
 }
 
-/// The settings for core dumps, privileges and huge pages are only stored, and have no effect.
-const SETTINGS: [Setting; 7] = [
+/// The settings for core dumps and huge pages are only stored, and have no effect.
+const SETTINGS: [Setting; 6] = [
     Setting { set: libc::PR_SET_PDEATHSIG, get: libc::PR_GET_PDEATHSIG, default: 0, max: 64 },
     Setting { set: libc::PR_SET_CHILD_SUBREAPER, get: libc::PR_GET_CHILD_SUBREAPER, default: 0, max: usize::MAX },
     Setting { set: libc::PR_SET_DUMPABLE, get: libc::PR_GET_DUMPABLE, default: 1, max: 1 },
-    Setting { set: libc::PR_SET_KEEPCAPS, get: libc::PR_GET_KEEPCAPS, default: 0, max: 1 },
     Setting {
         set: libc::PR_SET_TIMERSLACK,
         get: libc::PR_GET_TIMERSLACK,
@@ -155,7 +97,7 @@ const SETTINGS: [Setting; 7] = [
     Setting { set: libc::PR_SET_THP_DISABLE, get: libc::PR_GET_THP_DISABLE, default: 0, max: 1 },
 ];
 
-pub(super) fn prctl(thread: &Thread, operation: i32, argument: usize) -> Result {
+pub(super) fn prctl(thread: &Thread, operation: i32, argument: usize, second: usize) -> Result {
     let mut settings = thread.process.settings.borrow_mut();
     let setting = SETTINGS.iter().find(|setting| operation == setting.set || operation == setting.get);
     match (operation, setting) {
@@ -168,6 +110,8 @@ pub(super) fn prctl(thread: &Thread, operation: i32, argument: usize) -> Result 
         (libc::PR_GET_NAME, _) => {
             thread.write(Ptr::new(argument), text_field::<16>(&thread.command_name())).map(|()| 0)
         }
+        // This setting cannot be undone.
+        (libc::PR_SET_NO_NEW_PRIVS, _) if argument == 0 => Err(EINVAL),
         (_, Some(setting)) if operation == setting.set => {
             require(argument <= setting.max, EINVAL)?;
             settings.insert(setting.set, argument);
@@ -185,6 +129,6 @@ pub(super) fn prctl(thread: &Thread, operation: i32, argument: usize) -> Result 
         (libc::PR_GET_SECCOMP, _) => Ok(0),
         // This is not listed as declined. Allocators and Go try to name their mappings, which few kernels allow.
         (libc::PR_SET_VMA, _) => Err(EINVAL),
-        _ => Err(decline(format_args!("prctl({})", names::PRCTL.show(operation)), EINVAL)),
+        _ => super::capability::prctl(thread, operation, [argument, second]),
     }
 }

@@ -5,7 +5,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 use std::process::Command;
 
-use seedbed::program::DiskImage;
+use seedbed::program::{DiskImage, OWNERS};
 
 use super::*;
 
@@ -180,6 +180,62 @@ fn a_root_directory_is_all_that_a_program_reads() {
     assert!(error.contains("has no command `sed`"), "{error}");
 }
 
+/// A root directory with the user `app`, who owns `/var/lib/app`.
+fn root_with_users() -> tempfile::TempDir {
+    let root = tempfile::tempdir().unwrap();
+    root_with_commands(root.path());
+    let owners = ["700 7 8 var/lib/app", "644 7 8 var/lib/app/kept", "640 0 9 etc/app/two"].join("\0");
+    let passwd = "root:x:0:0::/root:/bin/sh\napp:x:7:8::/var/lib/app:/bin/sh\n";
+    create(root.path(), &[(OWNERS, &owners), ("etc/passwd", passwd), ("etc/group", "app:x:8:\nstaff:x:9:other,app\n")]);
+    root
+}
+
+#[test]
+fn a_user_is_looked_up_in_the_root_directory() {
+    let root = root_with_users();
+    let line = "while read key first rest; do case $key in Uid:|Gid:) echo $first;; Groups:) echo $first $rest;; esac; \
+                done </proc/self/status; echo $HOME";
+    let program = |user| shell(line).root(root.path()).user(user);
+    let expected = [
+        ("app", "7,8,8 9,/var/lib/app"),
+        ("7:staff", "7,9,9,/var/lib/app"),
+        ("0:3", "0,3,3,/root"),
+        ("42", "42,0,0,/"),
+    ];
+    for (user, expected) in expected {
+        assert_eq!(lines(&program(user)).join(","), expected);
+    }
+    for (user, expected) in [("nobody", "has no user `nobody`"), ("app:wheel", "has no group `wheel`")] {
+        let unknown = program(user);
+        let run = seedbed::simulate(0, |sim| drop(sim.wait(sim.client("a", output(unknown)), SECOND)));
+        let error = run.unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn the_owners_and_accounts_of_a_root_directory_apply_to_a_program_with_a_user() {
+    let root = root_with_users();
+    let line = "cat /etc/app/two /var/lib/app/kept; ls /var/lib/app; echo >>/var/lib/app/kept && echo wrote; \
+                rm -f /etc/app/one && echo removed; read first </etc/group; echo $first";
+    let program = shell(line).root(root.path());
+    assert_eq!(lines(&program).join(" "), "2 3 kept wrote removed root:x:0:");
+    for (user, expected) in
+        [("root", "2 3 kept wrote removed app:x:8:"), ("app", "2 3 kept wrote app:x:8:"), ("42", "app:x:8:")]
+    {
+        assert_eq!(lines(&program.clone().user(user)).join(" "), expected);
+    }
+}
+
+#[test]
+fn root_changes_the_owner_of_a_deep_tree_of_the_host_but_cannot_write_to_a_mount() {
+    let host = tempfile::tempdir().unwrap();
+    create(host.path(), &[("a/b/c/d/e/f/g/h/file", "")]);
+    let line = "chown -R 7 $0/a && stat -c %u $0/a $0/a/b/c/d/e/f/g/h/file; test -w /mounted || echo read-only";
+    let program = shell(line).arg(host.path().display()).overlay(host.path()).mount(host.path(), "/mounted");
+    assert_eq!(lines(&program.user("root")), ["7", "7", "read-only"]);
+}
+
 #[test]
 fn changes_to_a_root_directory_are_on_the_disk_and_need_a_sync() {
     let root = tempfile::tempdir().unwrap();
@@ -219,8 +275,9 @@ fn an_open_directory_of_the_lower_layer_follows_a_rename() {
 }
 
 #[test]
-fn an_image_of_a_disk_keeps_links_and_removals() {
-    let prepare = shell("echo a >f; ln f hard; ln -s f soft; mkfifo fifo; rm /usr/bin/env");
+fn an_image_of_a_disk_keeps_links_owners_and_removals() {
+    let prepare = shell("echo a >f; ln f hard; ln -s f soft; mkfifo fifo; chown 1000:8 f; rm /usr/bin/env");
+    let prepare = prepare.user("root");
     let capture = async || {
         output(prepare).await;
         DiskImage::capture().await.unwrap()
@@ -228,10 +285,12 @@ fn an_image_of_a_disk_keeps_links_and_removals() {
     let image = seedbed::simulate(0, |sim| sim.wait(sim.client("a", capture()), SECOND)).unwrap().value.unwrap();
     let look = async |image: DiskImage| {
         image.restore().await.unwrap();
-        output(shell("echo b >>hard; cat soft; test -p fifo && echo fifo; test -e /usr/bin/env || echo gone")).await.0
+        let line =
+            "echo b >>hard; cat soft; stat -c %g f; test -p fifo && echo fifo; test -e /usr/bin/env || echo gone";
+        output(shell(line)).await.0
     };
     let run = seedbed::simulate(0, |sim| sim.wait(sim.client("b", look(image)), SECOND)).unwrap();
-    assert_eq!(run.value.unwrap(), ["a", "b", "fifo", "gone"]);
+    assert_eq!(run.value.unwrap(), ["a", "b", "8", "fifo", "gone"]);
 }
 
 #[test]

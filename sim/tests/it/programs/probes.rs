@@ -1,11 +1,13 @@
 //! Small programs in C, each about one edge of Linux. `tests/programs/probes/answers.tsv` has what they print on Linux
-//! 7.3 with ext4, for a user without privileges.
+//! 7.3 with ext4, for a user without privileges. Those named `root_*` start as root, with the capabilities below.
 
 use std::process::Command;
 
 use super::*;
 
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/probes");
+
+const CAPABILITIES: &str = "-all,+chown,+dac_override,+fowner,+fsetid,+kill,+setgid,+setuid,+setpcap,+net_bind_service";
 
 /// The probes that get an errno in the simulator, where a file ends at 16 GiB.
 const DECLINED: [(&str, &str); 2] = [("sparse_terabyte", "EFBIG 1 small=1 0"), ("sparse_seek_data", "ENXIO")];
@@ -44,7 +46,9 @@ fn compare(directory: &std::path::Path, linking: &str) {
     let (path, answers) = build(directory, linking);
     for (name, of_linux) in answers {
         let expected = DECLINED.iter().find(|(declined, _)| *declined == name).map_or(of_linux, |(_, answer)| answer);
-        let lines = run(&Program::new(&path).arg(name), 0, Policy::Random).value.0;
+        let probe = Program::new(&path).arg(name);
+        let probe = if name.starts_with("root_") { probe.user("root") } else { probe };
+        let lines = run(&probe, 0, Policy::Random).value.0;
         assert_eq!(answer_in(&lines.join("\n")), expected, "{name} with {linking}");
     }
 }
@@ -58,13 +62,14 @@ fn the_recorded_answers_are_those_of_this_kernel() {
     std::fs::set_permissions(&directory, std::fs::Permissions::from_mode(0o777)).unwrap();
     let (path, answers) = build(directory.path(), "-pie");
     // A probe opens `/dev/stdout`, which must be a pipe of the same user.
-    let line = r#"ip link set lo up && exec setpriv --reuid 65534 --regid 65534 --clear-groups \
+    let line = r#"ip link set lo up && exec setpriv --reuid $2 --regid $2 --bounding-set $3 --clear-groups \
                   sh -c 'mkdir "$1" && cd "$1" && "$0" "$1" 2>&1 | cat' "$0" "$1""#;
     for (name, expected) in answers {
         // A background job inherits signals that are ignored, and the answers are for their default actions.
         let mut command = Command::new("env");
         command.args(["--default-signal", "unshare", "--net", "sh", "-c", line]);
-        let output = command.arg(&path).arg(name).current_dir(&directory).output();
+        let user = if name.starts_with("root_") { "0" } else { "65534" };
+        let output = command.arg(&path).args([name, user, CAPABILITIES]).current_dir(&directory).output();
         assert_eq!(answer_in(&String::from_utf8_lossy(&output.unwrap().stdout)), expected, "{name}");
     }
 }

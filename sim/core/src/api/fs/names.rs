@@ -11,7 +11,7 @@ use crate::world::{Mutation, World};
 
 /// Native code runs as root.
 pub(super) fn root(world: &mut World) -> Caller {
-    Caller { now: wall_clock(world), is_unprivileged: false }
+    Caller { now: wall_clock(world), ..Caller::default() }
 }
 
 /// Resolves a path of native code.
@@ -93,10 +93,10 @@ fn remove_target(world: &mut World, from: &Dentry, to: &Dentry) -> io::Result<Op
     let disk = world.disk();
     disk.remove_file(to)?;
     disk.sync_dir(Some(to.parent()), disk.written());
-    disk.namespace().lookup(&to.path, Follow::Never, to.caller).map(Some)
+    disk.namespace().lookup(&to.path, Follow::Never, to.caller.clone()).map(Some)
 }
 
-/// Changes the mode or the times of a file, which sets its ctime.
+/// Changes the mode, the owner or the times of a file, which sets its ctime.
 pub async fn set_attributes(op: &'static str, of: &Dentry, new: &dyn Fn(Attributes) -> Attributes) -> io::Result<()> {
     change(op, &of.path, "", |disk| {
         disk.begin_change()?;

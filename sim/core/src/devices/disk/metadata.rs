@@ -2,13 +2,29 @@
 
 use std::cell::Cell;
 
-/// The mode and the times of an inode. A crash keeps them as they are.
+/// A user id and a group id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Owner {
+    /// The user id.
+    pub user: u32,
+    /// The group id.
+    pub group: u32,
+}
+
+impl Owner {
+    /// The superuser and its group.
+    pub const ROOT: Owner = Owner { user: 0, group: 0 };
+}
+
+/// The mode, the owner and the times of an inode. A crash keeps them as they are.
 ///
 /// Times are nanoseconds since 1970, by the node's wall clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Attributes {
     /// The file type and the permissions.
     pub mode: u32,
+    /// A file without an owner belongs to whoever uses it.
+    pub owner: Option<Owner>,
     /// Reads do not change it, as with the mount option `noatime`.
     pub atime: i64,
     /// The last change of the contents.
@@ -20,9 +36,9 @@ pub struct Attributes {
 }
 
 impl Attributes {
-    /// Those of a file that is created at the time `now`.
+    /// Those of a file without an owner that is created at the time `now`.
     pub fn new(mode: u32, now: i64) -> Attributes {
-        Attributes { mode, atime: now, mtime: now, ctime: now, btime: now }
+        Attributes { mode, owner: None, atime: now, mtime: now, ctime: now, btime: now }
     }
 
     /// The contents have changed.
@@ -37,7 +53,7 @@ impl Attributes {
 }
 
 // The C library's constants have another type on some platforms.
-const S_IFMT: u32 = 0o170_000;
+pub(super) const S_IFMT: u32 = 0o170_000;
 pub(super) const S_IFDIR: u32 = 0o040_000;
 pub(super) const S_IFREG: u32 = 0o100_000;
 pub(super) const S_IFLNK: u32 = 0o120_000;

@@ -6,7 +6,7 @@
 //! sync. `sync` removes shadows, `crash` resolves them by random `draws` (`tear` for each sector), and `damage`
 //! corrupts durable sectors on the `media`. `states` lists all outcomes of a crash, and `fork` turns one into a second
 //! disk. `space` counts the used sectors. The `model` says what each file system may do. `losses` tells the trace
-//! what a crash takes.
+//! what a crash takes. `permissions` says who may use a file.
 
 mod changes;
 mod config;
@@ -25,6 +25,7 @@ mod model;
 mod namespace;
 mod pages;
 pub(crate) mod path;
+mod permissions;
 mod sector;
 mod shadow;
 mod space;
@@ -45,10 +46,11 @@ pub(crate) use content::Content;
 pub(crate) use crash::Counts;
 pub(crate) use device::{Operation, Synced, Timing, Waiting};
 pub(crate) use inode::{Handle, Inode};
-pub use metadata::{Attributes, Metadata};
+pub use metadata::{Attributes, Metadata, Owner};
 pub use model::FileSystem;
 pub(crate) use pages::Pages;
 pub use path::{path_from_bytes, path_to_bytes};
+pub use permissions::Caller;
 pub(crate) use shadow::WriteStamp;
 pub use states::{CrashState, CrashStates};
 
@@ -59,8 +61,8 @@ use device::Device;
 use draws::{CrashDraws, CrashModel, Mode};
 use model::Behaviour;
 use namespace::Namespace;
-pub use namespace::{Caller, Dentry, Follow, ROOT, Rename};
 pub(crate) use namespace::{DIRECTORY_MODE, Tree};
+pub use namespace::{Dentry, Follow, ROOT, Rename};
 use sector::Block;
 use space::Space;
 

@@ -12,7 +12,7 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-pub use lookup::{Caller, Dentry, Follow};
+pub use lookup::{Dentry, Follow};
 pub(crate) use operations::DIRECTORY_MODE;
 pub use operations::Rename;
 
@@ -36,6 +36,8 @@ struct Directory {
     pending: BTreeMap<Rc<str>, u64>,
     /// The change that linked it into its parent, if that is unsynced.
     linked: Option<u64>,
+    /// The inode number that stat(2) reports, if it is a copy that keeps that of its original.
+    original: Option<u64>,
     attributes: Cell<Attributes>,
 }
 

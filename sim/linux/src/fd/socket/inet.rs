@@ -13,7 +13,7 @@ use zerocopy::IntoBytes;
 use super::interfaces::{ETHERNET_INDEX, LOOPBACK_INDEX};
 use super::{Envelope, OptionName, Received, Socket, SocketKind, Target, name_server};
 use crate::abi::errno::*;
-use crate::abi::socket::{Address, Control, bytes_at};
+use crate::abi::socket::{Address, Control, Ucred, bytes_at};
 use crate::abi::{Result, require};
 use crate::fd::stream::{Pollable, announce};
 use crate::host::declined::decline;
@@ -256,7 +256,7 @@ impl Socket for InetSocket {
         self.0.bind(address).map_err(note_outside(Some(address)))
     }
 
-    fn listen(&self, backlog: u32, _: i32) -> Result<()> {
+    fn listen(&self, backlog: u32, _: Ucred) -> Result<()> {
         self.0.listen(backlog)
     }
 
@@ -265,7 +265,7 @@ impl Socket for InetSocket {
         Ok((Box::new(InetSocket(socket)), self.outgoing(peer)))
     }
 
-    fn connect(&self, to: &Target, _: i32) -> Result<()> {
+    fn connect(&self, to: &Target, _: Ucred) -> Result<()> {
         if to.address == Address::Unspecified {
             return self.0.disconnect();
         }

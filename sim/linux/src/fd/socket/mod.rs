@@ -24,7 +24,7 @@ use super::OpenFile;
 use super::stream::Pollable;
 use crate::abi::Result;
 use crate::abi::errno::EOPNOTSUPP;
-use crate::abi::socket::{Address, Control};
+use crate::abi::socket::{Address, Control, Ucred};
 
 /// The arguments of socket(2).
 #[derive(Clone, Copy)]
@@ -54,7 +54,7 @@ pub(crate) struct Envelope {
     /// The `MSG_` flags.
     pub flags: i32,
     /// The process that sends.
-    pub process: i32,
+    pub credentials: Ucred,
     /// The files that are passed with `SCM_RIGHTS`. A socket removes them from here, and attaches them to the first
     /// bytes that it sends.
     pub rights: Vec<Rc<OpenFile>>,
@@ -82,8 +82,8 @@ pub(crate) trait Socket: Pollable {
 
     fn bind(&self, to: Target) -> Result<()>;
 
-    /// listen(2). `process` is the caller, which `SO_PEERCRED` reports to those who connect.
-    fn listen(&self, _backlog: u32, _process: i32) -> Result<()> {
+    /// listen(2). `SO_PEERCRED` reports the caller to those who connect.
+    fn listen(&self, _backlog: u32, _caller: Ucred) -> Result<()> {
         Err(EOPNOTSUPP)
     }
 
@@ -92,7 +92,7 @@ pub(crate) trait Socket: Pollable {
         Err(EOPNOTSUPP)
     }
 
-    fn connect(&self, to: &Target, process: i32) -> Result<()>;
+    fn connect(&self, to: &Target, caller: Ucred) -> Result<()>;
 
     fn shutdown(&self, _how: Shutdown) -> Result<()> {
         Err(EOPNOTSUPP)

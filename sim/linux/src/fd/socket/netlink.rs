@@ -14,7 +14,7 @@ use zerocopy::{FromBytes, IntoBytes};
 use super::interfaces::{self, Interface, LOOPBACK_INDEX};
 use super::{Envelope, Received, Socket, SocketKind, Target};
 use crate::abi::errno::*;
-use crate::abi::socket::Address;
+use crate::abi::socket::{Address, Ucred};
 use crate::abi::{Result, require, structures};
 use crate::fd::stream::{Pollable, announce, when};
 use crate::host::declined::decline;
@@ -162,7 +162,7 @@ impl Socket for NetlinkSocket {
         Ok(())
     }
 
-    fn connect(&self, to: &Target, _: i32) -> Result<()> {
+    fn connect(&self, to: &Target, _: Ucred) -> Result<()> {
         require(matches!(to.address, Address::Netlink(0) | Address::Unspecified), EINVAL)?;
         self.ensure_port(0);
         Ok(())

@@ -7,14 +7,21 @@ use seedbed_core::api::node;
 use seedbed_core::world;
 
 use super::Generated;
-use crate::abi::USER;
 use crate::fd::socket::name_server;
 
 /// This file has the defaults of os-release(5), so that a run does not depend on the host's distribution.
 pub(super) const OS_RELEASE: &str = "etc/os-release";
 
+const PASSWD: &str = "root:x:0:0:root:/root:/bin/sh\n\
+                      user:x:1000:1000::/home/user:/bin/sh\n\
+                      nobody:x:65534:65534:nobody:/nonexistent:/usr/sbin/nologin\n";
+const GROUP: &str = "root:x:0:\nuser:x:1000:\nnogroup:x:65534:\n";
+
+/// The paths and the texts of the databases of users and groups.
+pub(crate) const ACCOUNTS: [(&str, &str); 2] = [("etc/passwd", PASSWD), ("etc/group", GROUP)];
+
 pub(super) const FILES: &[Generated] = &[
-    ("etc/group", |_| format!("root:x:0:\nuser:x:{USER}:\nnogroup:x:65534:\n")),
+    ("etc/group", |_| GROUP.into()),
     ("etc/host.conf", |_| "multi on\n".into()),
     ("etc/hostname", |_| format!("{}\n", node::this().name())),
     ("etc/hosts", |_| hosts()),
@@ -23,10 +30,7 @@ pub(super) const FILES: &[Generated] = &[
         "passwd: files\ngroup: files\nhosts: files dns\nprotocols: files\nservices: files\n".into()
     }),
     (OS_RELEASE, |_| "NAME=Linux\nID=linux\nPRETTY_NAME=\"Linux\"\n".into()),
-    ("etc/passwd", |_| {
-        let user = format!("user:x:{USER}:{USER}::/home/user:/bin/sh");
-        format!("root:x:0:0:root:/root:/bin/sh\n{user}\nnobody:x:65534:65534:nobody:/nonexistent:/usr/sbin/nologin\n")
-    }),
+    ("etc/passwd", |_| PASSWD.into()),
     ("etc/protocols", |_| "ip 0 IP\nicmp 1 ICMP\ntcp 6 TCP\nudp 17 UDP\nipv6 41 IPv6\n".into()),
     ("etc/resolv.conf", |_| format!("nameserver {}\n", name_server::ADDRESS.ip())),
     ("etc/services", |_| {

@@ -25,6 +25,7 @@ use crate::fd::tmpfs::Tmpfs;
 use crate::host::declined::decline;
 use crate::monitor::assertions;
 use crate::process::Thread;
+pub(crate) use etc::ACCOUNTS;
 pub(crate) use process::Setting;
 pub(super) use process::owner_of;
 
@@ -74,8 +75,11 @@ fn files() -> impl Iterator<Item = &'static Generated> {
 
 /// Whether this module is responsible for a path, even if its answer is `ENOENT`.
 pub(super) fn is_responsible_for(thread: &Thread, path: &str) -> bool {
-    // A root directory has its own description of the distribution.
-    if path == etc::OS_RELEASE && thread.process.program().root_directory.is_some() {
+    // A root directory has its own description of the distribution, and its own accounts. A program that was given no
+    // user keeps the generated accounts, because it may not be among the others.
+    let program = thread.process.program();
+    let is_own_account = || program.user.is_some() && ACCOUNTS.iter().any(|(file, _)| *file == path);
+    if program.root_directory.is_some() && (path == etc::OS_RELEASE || is_own_account()) {
         return false;
     }
     is_kernel_path(path) || (path.starts_with("etc/") && etc::FILES.iter().any(|(file, _)| *file == path))
@@ -114,10 +118,13 @@ pub(super) fn look_up(thread: &Thread, path: &str) -> Option<Result<Resolved>> {
     } else if let Some(name) = below(path, SHARED_MEMORY) {
         if name.is_empty() { directory(metadata::of_tmpfs_root()) } else { Resolved::SharedMemory(name.to_owned()) }
     } else if let Some(target) = link_at(thread, path) {
-        Resolved::Link { path: path.to_owned(), target }
+        Resolved::Link { path: path.to_owned(), target, owner: None }
     } else if !names(thread, path).is_empty() {
         // A directory exists if something is in it.
-        directory(metadata::at_path(path, libc::S_IFDIR | 0o555, 0, 0))
+        let mut status = metadata::at_path(path, libc::S_IFDIR | 0o555, 0, 0);
+        // ps(1) takes the user of a process from its directory.
+        status.attributes.owner = owner_of(thread, path).map(|subject| subject.caller().ids);
+        directory(status)
     } else {
         return Some(Err(missing(thread, path)));
     };

@@ -10,7 +10,6 @@ use std::net::{IpAddr, SocketAddr};
 use libc::{AF_INET, AF_INET6, SOCK_DGRAM, SOCK_STREAM};
 
 use super::Generated;
-use crate::abi::USER;
 use crate::abi::socket::Address;
 use crate::fd::socket::Socket;
 use crate::fd::socket::inet::InetSocket;
@@ -38,14 +37,14 @@ fn table(thread: &Thread, family: i32, style: i32) -> String {
             let is_wanted = |socket: &&InetSocket| (socket.kind().family, socket.kind().style) == (family, style);
             if let Some(row) = file.downcast::<InetSocket>().filter(is_wanted).and_then(row) {
                 // Programs see each inode number plus one: see `abi::stat::inode_number`.
-                rows.insert(file.anonymous_inode() + 1, row);
+                rows.insert(file.anonymous_inode() + 1, (row, process.user.get().effective));
             }
         }
     }
 
     let mut text = format!("{HEADING}\n");
-    for (index, (inode, row)) in rows.into_iter().enumerate() {
-        _ = writeln!(text, "{index:4}: {row} 00:00000000 00000000 {USER:5}        0 {inode} 1 0000000000000000");
+    for (index, (inode, (row, user))) in rows.into_iter().enumerate() {
+        _ = writeln!(text, "{index:4}: {row} 00:00000000 00000000 {user:5}        0 {inode} 1 0000000000000000");
     }
     text
 }

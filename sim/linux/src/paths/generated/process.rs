@@ -17,13 +17,14 @@ use crate::abi::Result;
 use crate::abi::errno::{EACCES, EINVAL, ESRCH};
 use crate::abi::signal::{SIGNALS, set_of};
 use crate::abi::time::ticks;
-use crate::abi::{Fd, INIT, RESIDENT, USER, require};
+use crate::abi::{Fd, INIT, RESIDENT, require};
 use crate::fd::Object;
 use crate::fd::device::Device;
 use crate::fd::stream::StreamKind;
 use crate::fd::stream::{CallingThread, Pollable, Stream};
 use crate::paths::linker::PRELOADED;
 use crate::paths::{below, mounts, path_of_descriptor};
+use crate::process::credentials::{Credentials, Ids};
 use crate::process::{Process, Thread};
 use crate::time::cpu_time;
 
@@ -364,8 +365,8 @@ fn stat(thread: &Thread) -> String {
 fn status(thread: &Thread) -> String {
     let process = &thread.process;
     let signals = |is_member: &dyn Fn(i32) -> bool| SIGNALS.filter(|it| is_member(*it)).map(set_of).sum::<u64>();
-    // The real, effective, saved and file system ids are all the same.
-    let ids = format!("{USER}\t").repeat(4);
+    let Credentials { user, group, groups, capabilities } = &*thread.credentials();
+    let ids = |ids: &Ids| format!("{}\t{}\t{}\t{}", ids.real, ids.effective, ids.saved, ids.file_system);
     let size = format!("{:>8} kB", size(thread) >> 10);
     let resident = format!("{:>8} kB", RESIDENT >> 10);
     let fields = [
@@ -376,10 +377,10 @@ fn status(thread: &Thread) -> String {
         ("Pid", thread.id.to_string()),
         ("PPid", process.relations.parent.get().to_string()),
         ("TracerPid", "0".to_owned()),
-        ("Uid", ids.clone()),
-        ("Gid", ids),
+        ("Uid", ids(user)),
+        ("Gid", ids(group)),
         ("FDSize", (process.descriptors.borrow().files().count()).next_power_of_two().max(64).to_string()),
-        ("Groups", String::new()),
+        ("Groups", groups.iter().map(|group| format!("{group} ")).collect()),
         ("VmPeak", size.clone()),
         ("VmSize", size),
         ("VmHWM", resident.clone()),
@@ -393,7 +394,11 @@ fn status(thread: &Thread) -> String {
         ("SigBlk", format!("{:016x}", thread.blocked())),
         ("SigIgn", format!("{:016x}", signals(&|signal| process.signals.action(signal).handler == libc::SIG_IGN))),
         ("SigCgt", format!("{:016x}", signals(&|signal| process.signals.is_handled(signal)))),
-        ("CapEff", format!("{:016x}", 0)),
+        ("CapInh", format!("{:016x}", capabilities.inheritable)),
+        ("CapPrm", format!("{:016x}", capabilities.permitted)),
+        ("CapEff", format!("{:016x}", capabilities.effective)),
+        ("CapBnd", format!("{:016x}", capabilities.bounding)),
+        ("CapAmb", format!("{:016x}", capabilities.ambient)),
         ("Cpus_allowed_list", system::cpu_list(thread)),
         ("voluntary_ctxt_switches", "0".to_owned()),
         ("nonvoluntary_ctxt_switches", "0".to_owned()),

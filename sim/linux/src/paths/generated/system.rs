@@ -6,6 +6,7 @@ use seedbed_core::api::node;
 use seedbed_core::world;
 
 use super::Generated;
+use crate::abi::capability::CAP_LAST_CAP;
 use crate::abi::time::ticks;
 use crate::abi::{FREE_MEMORY, MEMORY, RELEASE};
 use crate::fd::socket::interfaces::{self, LOOPBACK_INDEX};
@@ -24,6 +25,7 @@ pub(super) const FILES: &[Generated] = &[
     ("proc/sys/fs/file-max", |_| format!("{}\n", i64::MAX)),
     ("proc/sys/fs/nr_open", |_| "1048576\n".into()),
     ("proc/sys/fs/pipe-max-size", |_| "1048576\n".into()),
+    ("proc/sys/kernel/cap_last_cap", |_| format!("{CAP_LAST_CAP}\n")),
     ("proc/sys/kernel/hostname", |_| format!("{}\n", node::this().name())),
     ("proc/sys/kernel/osrelease", |_| format!("{RELEASE}\n")),
     ("proc/sys/kernel/pid_max", |_| "4194304\n".into()),

@@ -232,7 +232,7 @@ impl Thread {
 
     /// Sends a signal that the thread's own call has caused, such as `SIGPIPE`.
     pub(crate) fn raise(&self, signal: i32) {
-        self.send(SigInfo::from_process(signal, libc::SI_USER, self.process.id));
+        self.send(self.signal_info(signal, libc::SI_USER));
     }
 
     #[inline]

@@ -14,7 +14,7 @@ use zerocopy::IntoBytes;
 use super::{OutBuffer, find_peer, read_address};
 use crate::abi::errno::*;
 use crate::abi::iovec::{Buffers, Bytes};
-use crate::abi::socket::{Control, Credentials, MAX_ADDRESS, MessageHeader, MultiMessageHeader};
+use crate::abi::socket::{Control, MAX_ADDRESS, MessageHeader, MultiMessageHeader, Ucred};
 use crate::abi::time::Timespec;
 use crate::abi::{Fd, Ptr, Result, names, require};
 use crate::fd::OpenFile;
@@ -165,7 +165,7 @@ async fn new_envelope(
     (name, len): (Ptr<u8>, i32),
     flags: i32,
 ) -> Result<Envelope> {
-    let mut envelope = Envelope { flags, process: thread.process.id, ..Envelope::default() };
+    let mut envelope = Envelope { flags, credentials: thread.as_sender(), ..Envelope::default() };
     if !name.is_null() && len != 0 {
         let address = read_address(thread, name, len)?;
         // A connection-oriented socket rejects or ignores the address, so a path in it is not resolved.
@@ -229,10 +229,10 @@ fn add_control_message(thread: &Thread, socket: &dyn Socket, message: Control, e
                 envelope.rights.push(thread.file(Fd(i32::from_ne_bytes(*number)))?);
             }
         }
-        // A process without privileges can send only its own credentials: see unix(7).
+        // A process can send only its real ids. Linux also accepts those that it could switch to: see unix(7).
         (SOL_SOCKET, libc::SCM_CREDENTIALS) => {
-            require(message.data.len() == size_of::<Credentials>(), EINVAL)?;
-            require(message.data == Credentials::of(thread.process.id).as_bytes(), EPERM)?;
+            require(message.data.len() == size_of::<Ucred>(), EINVAL)?;
+            require(message.data == thread.as_sender().as_bytes(), EPERM)?;
         }
         (SOL_SOCKET, _) => return Err(EINVAL),
         _ => envelope.control.push(message),

@@ -32,7 +32,7 @@ use crate::fd::socket::netlink::NetlinkSocket;
 use crate::fd::socket::unix::UnixSocket;
 use crate::fd::socket::{Socket, Target};
 use crate::host::declined::decline;
-use crate::paths::{self, caller};
+use crate::paths;
 use crate::process::Thread;
 
 /// Where a call stores a result of variable length: a buffer, and a pointer to its length. The length is a value-result
@@ -89,7 +89,7 @@ fn path_in(socket: &dyn Socket, address: &Address) -> Option<String> {
 async fn find_peer(thread: &Thread, socket: &dyn Socket, address: Address) -> Result<Target> {
     let Some(path) = path_in(socket, &address) else { return Ok(Target { address, inode: None }) };
     let found = paths::resolve(thread, Fd::CWD, &path, Follow::Always)?.metadata().await?;
-    caller().may(libc::W_OK, found.attributes)?;
+    thread.caller().may(libc::W_OK, found.attributes)?;
     Ok(Target { address, inode: Some(found.inode) })
 }
 
@@ -149,7 +149,7 @@ pub(super) fn socketpair(thread: &Thread, family: i32, kind: i32, protocol: i32,
         AF_INET | AF_INET6 | AF_NETLINK => return Err(EOPNOTSUPP),
         _ => return Err(EAFNOSUPPORT),
     }
-    let pair = UnixSocket::pair(unix_style(style, protocol)?, thread.process.id);
+    let pair = UnixSocket::pair(unix_style(style, protocol)?, thread.as_peer());
     open_pair(thread, into, pair.map(Object::socket), [flags; 2])
 }
 
@@ -173,13 +173,13 @@ pub(super) async fn bind(thread: &Thread, fd: Fd, at: Ptr<u8>, len: i32) -> Resu
     require(paths::resolve(thread, Fd::CWD, &path, Follow::BeforeSlash)?.metadata().await.is_err(), EADDRINUSE)?;
     require(socket.name() == Address::Unix(UnixName::Unnamed), EINVAL)?;
     let permissions = 0o777 & !thread.process.fs.umask.get();
-    let inode = create_node(name, libc::S_IFSOCK | permissions).await?;
+    let inode = create_node(thread, name, libc::S_IFSOCK | permissions).await?;
     socket.bind(Target { address, inode: Some(inode) })
 }
 
 pub(super) fn listen(thread: &Thread, fd: Fd, backlog: u32) -> Result<()> {
     // listen(2) silently caps the backlog at `net.core.somaxconn`.
-    thread.open_file(fd)?.socket()?.listen(backlog.min(libc::SOMAXCONN as u32), thread.process.id)
+    thread.open_file(fd)?.socket()?.listen(backlog.min(libc::SOMAXCONN as u32), thread.as_peer())
 }
 
 pub(super) async fn accept(thread: &Thread, fd: Fd, peer: OutBuffer, flags: i32) -> Result<Fd> {
@@ -213,14 +213,14 @@ pub(super) async fn connect(thread: &Thread, fd: Fd, at: Ptr<u8>, len: i32) -> R
     let address = read_address(thread, at, len)?;
     let socket = file.socket()?;
     let target = find_peer(thread, socket, address).await?;
-    let in_progress = match socket.connect(&target, thread.process.id) {
+    let in_progress = match socket.connect(&target, thread.as_peer()) {
         // A handshake of TCP has begun, or the backlog of a Unix socket is full.
         Err(error @ (EINPROGRESS | EALREADY | EAGAIN)) if !file.has(O_NONBLOCK) => error,
         result => return result,
     };
 
     // A blocking call repeats the attempt until that has an outcome.
-    let mut attempt = || match socket.connect(&target, thread.process.id) {
+    let mut attempt = || match socket.connect(&target, thread.as_peer()) {
         Err(EALREADY) => Err(EAGAIN),
         outcome => outcome,
     };

@@ -16,18 +16,19 @@ use crate::abi::socket::MultiMessageHeader;
 use crate::abi::stat::{Stat, Statfs, Statx};
 use crate::abi::time::{Itimerspec, Itimerval, TICK, Timespec, Timeval};
 use crate::abi::types::{EpollEvent, Rlimit, SegmentStatus};
-use crate::abi::{Fd, Ptr, Result, Sysno, USER, require};
+use crate::abi::{Fd, Ptr, Result, Sysno, require};
 use crate::host::declined::decline;
 use crate::paths::{PathArg, of_descriptor};
 use crate::process::Thread;
+use crate::syscalls::credentials::Kind::{Group, User};
 use crate::syscalls::futex::Operands;
 use crate::syscalls::net::{OutBuffer, messages, options};
 use crate::syscalls::read_write::optional_offset;
 use crate::syscalls::select::{Mask, Timeout};
 use crate::syscalls::stat::{named_file, open_file};
 use crate::syscalls::{
-    eventpoll, events, exec, exit, fcntl, fork, futex, inotify, ioctl, locks, mmap, namei, net, open, openat2, pid,
-    read_write, readdir, sched, select, shm, signal, splice, stat, sync, sys, time, timers,
+    capability, credentials, eventpoll, events, exec, exit, fcntl, fork, futex, inotify, ioctl, locks, mmap, namei,
+    net, open, openat2, pid, read_write, readdir, sched, select, shm, signal, splice, stat, sync, sys, time, timers,
 };
 
 fn at(at: Fd, path: Ptr<u8>) -> PathArg {
@@ -177,11 +178,11 @@ table! {
         Full fchmodat(dir: Fd, path: Text, mode: Mode) => stat::chmod(thread, named_file(thread, at(dir, path), 0)?, mode).await;
         Full fchmodat2(dir: Fd, path: Text, mode: Mode, flags: AtFlags)
             => stat::chmod(thread, named_file(thread, at(dir, path), flags)?, mode).await;
-        Full chown(path: Text, user: i32, group: i32) => stat::chown(named_file(thread, cwd(path), 0)?, user, group);
-        Full lchown(path: Text, user: i32, group: i32) => stat::chown(named_file(thread, cwd(path), NOFOLLOW)?, user, group);
-        Full fchown(fd: Fd, user: i32, group: i32) => stat::chown(open_file(thread, fd)?, user, group);
+        Full chown(path: Text, user: i32, group: i32) => stat::chown(thread, named_file(thread, cwd(path), 0)?, user, group).await;
+        Full lchown(path: Text, user: i32, group: i32) => stat::chown(thread, named_file(thread, cwd(path), NOFOLLOW)?, user, group).await;
+        Full fchown(fd: Fd, user: i32, group: i32) => stat::chown(thread, open_file(thread, fd)?, user, group).await;
         Full fchownat(dir: Fd, path: Text, user: i32, group: i32, flags: AtFlags)
-            => stat::chown(named_file(thread, at(dir, path), flags)?, user, group);
+            => stat::chown(thread, named_file(thread, at(dir, path), flags)?, user, group).await;
         Full utime(path: Text, times: Ptr<[i64; 2]>) => stat::utime(thread, cwd(path), times).await;
         Full utimes(path: Text, times: Ptr<[Timeval; 2]>) => stat::futimesat(thread, cwd(path), times).await;
         Full futimesat(dir: Fd, path: Text, times: Ptr<[Timeval; 2]>) => stat::futimesat(thread, at(dir, path), times).await;
@@ -436,32 +437,38 @@ table! {
         Full getpgrp() => pid::getpgid(thread, 0);
         Full setpgid(process: i32, group: i32) => pid::setpgid(thread, process, group);
         Full setsid() => pid::setsid(thread);
-        /// A program runs as user 1000 and group 1000, with no supplementary groups and no capabilities.
-        Full getuid() => Ok(USER);
-        Full geteuid() => Ok(USER);
-        Full getgid() => Ok(USER);
-        Full getegid() => Ok(USER);
-        Full getresuid(real: Out<u32>, effective: Out<u32>, saved: Out<u32>) => sys::get_ids(thread, [real, effective, saved]);
-        Full getresgid(real: Out<u32>, effective: Out<u32>, saved: Out<u32>) => sys::get_ids(thread, [real, effective, saved]);
-        Full setuid(user: u32) => sys::set_ids(&[user]);
-        Full setgid(group: u32) => sys::set_ids(&[group]);
-        Full setreuid(real: u32, effective: u32) => sys::set_ids(&[real, effective]);
-        Full setregid(real: u32, effective: u32) => sys::set_ids(&[real, effective]);
-        Full setresuid(real: u32, effective: u32, saved: u32) => sys::set_ids(&[real, effective, saved]);
-        Full setresgid(real: u32, effective: u32, saved: u32) => sys::set_ids(&[real, effective, saved]);
-        Full setfsuid(_user: u32) => Ok(USER);
-        Full setfsgid(_group: u32) => Ok(USER);
-        Full getgroups(size: i32, _into: Hex) => require(size >= 0, EINVAL);
-        Full setgroups(_size: i32, _groups: Hex) => fail(EPERM);
-        Full capget(header: Ptr<[i32; 2]>, into: Ptr<u8>) => sys::capget(thread, header, into);
-        Full capset(header: Ptr<[i32; 2]>, sets: Ptr<u8>) => sys::capset(thread, header, sets);
+        /// A program runs as user 1000 and group 1000, unless it is given another user.
+        Full getuid() => Ok(User.of(thread).real);
+        Full getgid() => Ok(Group.of(thread).real);
+        Full geteuid() => Ok(User.of(thread).effective);
+        Full getegid() => Ok(Group.of(thread).effective);
+        Full getresuid(real: Out<u32>, effective: Out<u32>, saved: Out<u32>)
+            => credentials::getresid(thread, User, [real, effective, saved]);
+        Full getresgid(real: Out<u32>, effective: Out<u32>, saved: Out<u32>)
+            => credentials::getresid(thread, Group, [real, effective, saved]);
+        Full setuid(id: i32) => credentials::setid(thread, User, id);
+        Full setgid(id: i32) => credentials::setid(thread, Group, id);
+        Full setreuid(real: i32, effective: i32) => credentials::setreid(thread, User, [real, effective]);
+        Full setregid(real: i32, effective: i32) => credentials::setreid(thread, Group, [real, effective]);
+        Full setresuid(real: i32, effective: i32, saved: i32)
+            => credentials::setresid(thread, User, [real, effective, saved]);
+        Full setresgid(real: i32, effective: i32, saved: i32)
+            => credentials::setresid(thread, Group, [real, effective, saved]);
+        Full setfsuid(id: i32) => credentials::setfsid(thread, User, id);
+        Full setfsgid(id: i32) => credentials::setfsid(thread, Group, id);
+        Full getgroups(size: i32, into: Ptr<u32>) => credentials::getgroups(thread, size, into);
+        Full setgroups(size: i32, groups: Ptr<i32>) => credentials::setgroups(thread, size, groups);
+        /// Root has `CAP_CHOWN`, `CAP_DAC_OVERRIDE`, `CAP_FOWNER`, `CAP_FSETID`, `CAP_KILL`, `CAP_SETGID`,
+        /// `CAP_SETUID`, `CAP_SETPCAP` and `CAP_NET_BIND_SERVICE`.
+        Full capget(header: Ptr<[i32; 2]>, into: Ptr<[u32; 3]>) => capability::capget(thread, header, into);
+        Full capset(header: Ptr<[i32; 2]>, sets: Ptr<[u32; 3]>) => capability::capset(thread, header, sets);
         /// Any change is declined.
         Partial personality(persona: u32) => sys::personality(persona);
         Full sethostname(_name: InBytes, _len: usize) => fail(EPERM);
-        /// Thread names, subreapers and the parent-death signal are supported. The settings for core dumps, privileges
-        /// and huge pages are stored but have no effect. Timer slack extends only sleeps that are shorter than the
-        /// slack. In Go's runtime, a series of such sleeps grows to a millisecond each.
-        Partial prctl(operation: PrctlOperation, argument: Hex) => sys::prctl(thread, operation, argument);
+        /// Thread names, subreapers, the parent-death signal, capabilities and `PR_SET_NO_NEW_PRIVS` are supported. The
+        /// settings for core dumps and huge pages are stored but have no effect. Timer slack extends only sleeps that
+        /// are shorter than the slack. In Go's runtime, a series of such sleeps grows to a millisecond each.
+        Partial prctl(operation: PrctlOperation, first: Hex, second: Hex) => sys::prctl(thread, operation, first, second);
         /// The limits on file descriptors, file size, CPU time, address space, data size, threads and queued signals
         /// are enforced. The stack of the main thread has from 8 MiB to 1 GiB, as the limit was at the `execve`.
         Partial prlimit64(process: i32, resource: Resource, new: In<Rlimit>, old: Out<Rlimit>)

@@ -4,35 +4,14 @@ use std::cell::Cell;
 use std::io;
 use std::rc::Rc;
 
-use libc::{R_OK, W_OK, X_OK};
+use libc::X_OK;
 
 use super::{Namespace, ROOT, below, directory};
 use crate::devices::disk::metadata::{Attributes, Metadata, S_IFDIR};
-use crate::devices::disk::{DirNo, Entry, Inode, os_error, path};
+use crate::devices::disk::{Caller, DirNo, Entry, Inode, os_error, path};
 
 /// Linux follows no more symbolic links in one path.
 const MAX_SYMLINKS: u32 = 40;
-
-/// Who makes a call, and when. The caller owns all files.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Caller {
-    /// The node's wall clock, in nanoseconds since 1970.
-    pub now: i64,
-    /// Whether permissions bind it. Otherwise it is root.
-    pub is_unprivileged: bool,
-}
-
-impl Caller {
-    /// Checks the owner's bits of a mode, for a set of `R_OK`, `W_OK` and `X_OK`.
-    pub fn may(self, wanted: i32, of: Attributes) -> io::Result<()> {
-        let granted = match self.is_unprivileged {
-            true => of.mode as i32 >> 6,
-            false if of.mode & 0o111 != 0 || of.file_type() == S_IFDIR => R_OK | W_OK | X_OK,
-            false => R_OK | W_OK,
-        };
-        if wanted & !granted == 0 { Ok(()) } else { Err(os_error(libc::EACCES)) }
-    }
-}
 
 /// When a symbolic link in the last component is followed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -207,7 +186,7 @@ impl Namespace {
     }
 
     /// Checks that the caller has these permissions for an entry.
-    pub(crate) fn permit(&self, caller: Caller, wanted: i32, entry: &Entry) -> io::Result<()> {
+    pub(crate) fn permit(&self, caller: &Caller, wanted: i32, entry: &Entry) -> io::Result<()> {
         self.attributes(entry).map_or(Ok(()), |attributes| caller.may(wanted, attributes.get()))
     }
 
@@ -219,6 +198,7 @@ impl Namespace {
         let attributes = self.attributes(entry).map_or(Attributes::new(S_IFDIR, 0), Cell::get);
         // Its name, its `.`, and the `..` of each directory in it.
         let links = self.path_of(inode).map_or(0, |_| 2 + below(&self.dirs[&inode].cached).count() as u32);
+        let inode = self.dirs.get(&inode).and_then(|dir| dir.original).unwrap_or(inode);
         Metadata { inode, links, attributes, ..Metadata::default() }
     }
 }

@@ -1,15 +1,16 @@
 //! The operations on names: their errors in the order of Linux, and the changes that a crash keeps or loses.
 
+use std::cell::Cell;
 use std::io;
 use std::rc::Rc;
 
 use libc::{W_OK, X_OK};
 
-use super::{Caller, Dentry, Dependencies, Directory, Follow, Namespace, ROOT, below, directory};
+use super::{Dentry, Dependencies, Directory, Follow, Namespace, ROOT, below, directory};
 use crate::devices::disk::changes::EntryUpdate;
 use crate::devices::disk::metadata::{Attributes, S_IFDIR, S_IFLNK, S_IFREG};
 use crate::devices::disk::model::Behaviour;
-use crate::devices::disk::{DirNo, Disk, Entry, Inode, os_error, path};
+use crate::devices::disk::{Caller, DirNo, Disk, Entry, Inode, os_error, path};
 
 /// The mode of a directory that native code creates.
 pub(crate) const DIRECTORY_MODE: u32 = 0o755;
@@ -48,8 +49,8 @@ impl Disk {
         if is_refused { Err(os_error(libc::ENOSPC)) } else { Ok(stamp.seq) }
     }
 
-    fn new_inode(&mut self, mode: u32, caller: Caller, target: Option<&str>) -> Rc<Inode> {
-        Inode::new(self.number(), &self.space, Attributes::new(mode, caller.now), target.map(Rc::from))
+    fn new_inode(&mut self, attributes: Attributes, target: Option<&str>) -> Rc<Inode> {
+        Inode::new(self.number(), &self.space, attributes, target.map(Rc::from))
     }
 
     /// Creates a file that does not exist yet.
@@ -64,17 +65,17 @@ impl Disk {
 
     fn create_inode(&mut self, at: &Dentry, mode: u32, target: Option<&str>) -> io::Result<Rc<Inode>> {
         let seq = self.begin_creation(at, S_IFREG)?;
-        let inode = self.new_inode(mode, at.caller, target);
+        let inode = self.new_inode(self.namespace.new_file(&at.caller, mode, at.dir), target);
         self.namespace.add(at, &Entry::File(inode.clone()), seq);
         Ok(inode)
     }
 
     /// Creates a file without a name, as `O_TMPFILE` does.
     pub(crate) fn create_unnamed(&mut self, within: &Dentry, mode: u32, is_linkable: bool) -> io::Result<Rc<Inode>> {
-        let dir = Entry::Dir(within.directory()?);
+        let dir = within.directory()?;
         self.begin_change()?;
-        self.namespace.permit(within.caller, W_OK | X_OK, &dir)?;
-        let inode = self.new_inode(S_IFREG | mode, within.caller, None);
+        self.namespace.permit(&within.caller, W_OK | X_OK, &Entry::Dir(dir))?;
+        let inode = self.new_inode(self.namespace.new_file(&within.caller, S_IFREG | mode, dir), None);
         inode.is_linkable.set(is_linkable);
         self.unnamed.retain(|inode| inode.strong_count() > 0);
         self.unnamed.extend(is_linkable.then(|| Rc::downgrade(&inode)));
@@ -104,16 +105,17 @@ impl Disk {
 
     pub(crate) fn create_dir(&mut self, at: &Dentry, mode: u32) -> io::Result<()> {
         let (seq, number) = (self.begin_creation(at, S_IFDIR)?, self.number());
-        self.namespace.dirs.insert(number, Directory::new(Attributes::new(S_IFDIR | mode, at.caller.now)));
+        let attributes = self.namespace.new_file(&at.caller, S_IFDIR | mode, at.dir);
+        self.namespace.dirs.insert(number, Directory::new(attributes));
         self.namespace.add(at, &Entry::Dir(number), seq);
         Ok(())
     }
 
     /// Creates a directory and its missing ancestors.
-    pub(crate) fn create_dir_all(&mut self, path: &str, caller: Caller) -> io::Result<()> {
+    pub(crate) fn create_dir_all(&mut self, path: &str, caller: &Caller) -> io::Result<()> {
         let create = |disk: &mut Disk| {
-            let created = disk.create_dir(&disk.namespace.lookup(path, Follow::Never, caller)?, DIRECTORY_MODE);
-            let found = || disk.namespace.lookup(path, Follow::Always, caller)?.directory();
+            let created = disk.create_dir(&disk.namespace.lookup(path, Follow::Never, caller.clone())?, DIRECTORY_MODE);
+            let found = || disk.namespace.lookup(path, Follow::Always, caller.clone())?.directory();
             created.or_else(|error| found().map(drop).map_err(|_| error))
         };
         match (create(self), path::parent(path)) {
@@ -125,20 +127,21 @@ impl Disk {
     }
 
     /// Makes a directory as if it had always been there: durable, also on a full disk, and without saving other
-    /// changes. Returns false if an unsynced change has removed that name.
-    pub fn provide_directory(&mut self, at: &Dentry, mode: u32, time: i64) -> bool {
+    /// changes. Returns false if an unsynced change has removed that name. A copy keeps the inode number of its
+    /// `original`.
+    pub fn provide_directory(&mut self, at: &Dentry, attributes: Attributes, original: Option<u64>) -> bool {
         if self.namespace.dirs[&at.dir].pending.contains_key(&at.name) {
             return false;
         }
-        let (number, attributes) = (self.number(), Attributes::new(S_IFDIR | mode, time));
-        self.namespace.dirs.insert(number, Directory { parent: at.dir, ..Directory::new(attributes) });
+        let number = self.number();
+        self.namespace.dirs.insert(number, Directory { parent: at.dir, original, ..Directory::new(attributes) });
         self.namespace.provide(at, &Entry::Dir(number));
         true
     }
 
     /// Makes a file with these bytes as if it had always been there, and returns the number of its inode.
-    pub fn provide_file(&mut self, at: &Dentry, bytes: &[u8], mode: u32, time: i64) -> io::Result<u64> {
-        let (inode, stamp) = (self.new_inode(S_IFREG | mode, Caller { now: time, ..at.caller }, None), self.stamp());
+    pub fn provide_file(&mut self, at: &Dentry, bytes: &[u8], attributes: Attributes) -> io::Result<u64> {
+        let (inode, stamp) = (self.new_inode(attributes, None), self.stamp());
         inode.links.set(1);
         let mut content = inode.content.borrow_mut();
         if content.write(bytes, 0, stamp)? < bytes.len() {
@@ -150,10 +153,9 @@ impl Disk {
         Ok(inode.number)
     }
 
-    /// Makes a symbolic link with this target, or else a FIFO or a socket, as if it had always been there. `mode`
-    /// includes the type.
-    pub fn provide_special(&mut self, at: &Dentry, mode: u32, target: Option<&str>, time: i64) {
-        let inode = self.new_inode(mode, Caller { now: time, ..at.caller }, target);
+    /// Makes a symbolic link with this target, or else a FIFO or a socket, as if it had always been there.
+    pub fn provide_special(&mut self, at: &Dentry, target: Option<&str>, attributes: Attributes) {
+        let inode = self.new_inode(attributes, target);
         inode.links.set(1);
         self.namespace.provide(at, &Entry::File(inode));
     }
@@ -247,18 +249,24 @@ impl Namespace {
     }
 
     fn may_change(&self, at: &Dentry) -> io::Result<()> {
-        self.permit(at.caller, W_OK | X_OK, &Entry::Dir(at.dir))
+        let named = at.entry()?.and_then(|entry| self.attributes(entry)).map(Cell::get);
+        at.caller.may_change_name(self.dirs[&at.dir].attributes.get(), named)
+    }
+
+    fn new_file(&self, creator: &Caller, mode: u32, dir: DirNo) -> Attributes {
+        // `O_TMPFILE` can name a directory that was removed.
+        creator.new_file(mode, self.attributes(&Entry::Dir(dir)).map(Cell::get).unwrap_or_default())
     }
 
     /// Sets the times of a directory whose entry has changed, and of the inode that had the name.
     fn touch(&self, at: &Dentry) {
         Attributes::modify(&self.dirs[&at.dir].attributes, at.caller.now);
         if let Ok(Some(entry)) = at.entry() {
-            self.set_ctime(entry, at.caller);
+            self.set_ctime(entry, &at.caller);
         }
     }
 
-    fn set_ctime(&self, entry: &Entry, caller: Caller) {
+    fn set_ctime(&self, entry: &Entry, caller: &Caller) {
         if let Some(attributes) = self.attributes(entry) {
             attributes.update(|old| Attributes { ctime: caller.now, ..old });
         }
@@ -267,7 +275,7 @@ impl Namespace {
     fn add(&mut self, at: &Dentry, entry: &Entry, seq: u64) {
         self.change(seq, vec![at.set(Some(entry))], Dependencies::default());
         self.touch(at);
-        self.set_ctime(entry, at.caller);
+        self.set_ctime(entry, &at.caller);
     }
 
     /// The changes that the removal of a directory depends on: entries that were moved out must not be lost with it.
@@ -340,6 +348,6 @@ impl Namespace {
         }
         // A directory that gets another parent changes its `..`.
         let mut moved = [entry].into_iter().chain(returning).filter(|it| directory(it).is_some() && from.dir != to.dir);
-        moved.try_for_each(|entry| self.permit(from.caller, W_OK, entry))
+        moved.try_for_each(|entry| self.permit(&from.caller, W_OK, entry))
     }
 }

@@ -11,7 +11,7 @@ use seedbed_core::base::Errno;
 use seedbed_core::base::wait_queue::{ANY, ERR, Events, HUP, IN, OUT, RDHUP, WaitQueue};
 
 use super::UnixSocket;
-use crate::abi::socket::{Credentials, UnixName};
+use crate::abi::socket::{Ucred, UnixName};
 use crate::fd::OpenFile;
 use crate::fd::stream::{announce, when};
 
@@ -43,7 +43,7 @@ pub(super) struct Endpoint {
     /// `SO_PASSCRED`.
     pub passes_credentials: Cell<bool>,
     /// `SO_PEERCRED`. A listening socket stores its own credentials here, and each socket that connects gets a copy.
-    pub peer_credentials: Cell<Credentials>,
+    pub peer_credentials: Cell<Ucred>,
     /// The bytes of the send buffer that are taken up by messages which this socket has sent and nobody has read yet:
     /// Linux's `sk_wmem_alloc`.
     pub charged: Cell<usize>,
@@ -61,14 +61,20 @@ pub(super) struct Message {
     pub rights: Vec<Rc<OpenFile>>,
     /// For a message with descriptors, the token from `Namespace::admit_rights`, which counts such messages.
     pub in_flight: Option<Rc<()>>,
-    pub process: i32,
+    pub credentials: Ucred,
     pub sender: Rc<Endpoint>,
 }
 
 impl Message {
-    pub(super) fn new(sender: &Rc<Endpoint>, bytes: &[u8], rights: Vec<Rc<OpenFile>>, process: i32) -> Message {
-        let message =
-            Message { bytes: bytes.to_vec(), consumed: 0, rights, in_flight: None, process, sender: sender.clone() };
+    pub(super) fn new(sender: &Rc<Endpoint>, bytes: &[u8], rights: Vec<Rc<OpenFile>>, credentials: Ucred) -> Message {
+        let message = Message {
+            bytes: bytes.to_vec(),
+            consumed: 0,
+            rights,
+            in_flight: None,
+            credentials,
+            sender: sender.clone(),
+        };
         sender.charged.update(|charged| charged + message.charge());
         message
     }
@@ -108,7 +114,7 @@ impl Endpoint {
             error: Cell::new(None),
             options: Cell::new(Options::new(Family::Ipv4)),
             passes_credentials: Cell::new(false),
-            peer_credentials: Cell::new(Credentials::NONE),
+            peer_credentials: Cell::new(Ucred::NONE),
             charged: Cell::new(0),
             waiters: WaitQueue::default(),
             blocked: RefCell::default(),

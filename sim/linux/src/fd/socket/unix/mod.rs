@@ -22,7 +22,7 @@ use zerocopy::IntoBytes;
 
 use super::{Envelope, OptionName, Received, Socket, SocketKind, Target};
 use crate::abi::errno::*;
-use crate::abi::socket::{Address, Control, Credentials, UnixName, bytes_at};
+use crate::abi::socket::{Address, Control, Ucred, UnixName, bytes_at};
 use crate::abi::{Result, require};
 use crate::fd::stream::{Pollable, announce, when};
 
@@ -46,11 +46,11 @@ impl UnixSocket {
     }
 
     /// socketpair(2).
-    pub(crate) fn pair(style: i32, process: i32) -> [UnixSocket; 2] {
+    pub(crate) fn pair(style: i32, caller: Ucred) -> [UnixSocket; 2] {
         let pair = [UnixSocket::new(style), UnixSocket::new(style)];
         for (own, other) in [(&pair[0], &pair[1]), (&pair[1], &pair[0])] {
             own.endpoint.state.replace(State::Connected(other.endpoint.clone()));
-            own.endpoint.peer_credentials.set(Credentials::of(process));
+            own.endpoint.peer_credentials.set(caller);
         }
         pair
     }
@@ -113,7 +113,7 @@ impl UnixSocket {
 
     /// Linux's `unix_stream_connect`. There is no handshake: the connection is established at once, and the server's
     /// end waits in the listener's queue for accept(2).
-    fn connect_stream(&self, to: &Target, process: i32) -> Result<()> {
+    fn connect_stream(&self, to: &Target, caller: Ucred) -> Result<()> {
         let listener = self.find(to)?;
         // These are read first, because the listener whose state is borrowed below may be this very socket.
         let was_connected = self.endpoint.peer().is_some();
@@ -131,7 +131,7 @@ impl UnixSocket {
         let accepted = UnixSocket::new(self.endpoint.style);
         accepted.endpoint.name.replace(listener.name.borrow().clone());
         accepted.endpoint.passes_credentials.set(listener.passes_credentials.get());
-        accepted.endpoint.peer_credentials.set(Credentials::of(process));
+        accepted.endpoint.peer_credentials.set(caller);
         accepted.endpoint.state.replace(State::Connected(self.endpoint.clone()));
         self.endpoint.peer_credentials.set(listener.peer_credentials.get());
         self.endpoint.state.replace(State::Connected(accepted.endpoint.clone()));
@@ -147,7 +147,8 @@ impl UnixSocket {
     /// Queues one message at another socket. The descriptors of the envelope go with it.
     fn deliver(&self, to: &Rc<Endpoint>, bytes: &[u8], envelope: &mut Envelope) -> Result<()> {
         let in_flight = if envelope.rights.is_empty() { None } else { Some(Namespace::of_node().admit_rights(to)?) };
-        let mut message = Message::new(&self.endpoint, bytes, std::mem::take(&mut envelope.rights), envelope.process);
+        let mut message =
+            Message::new(&self.endpoint, bytes, std::mem::take(&mut envelope.rights), envelope.credentials);
         message.in_flight = in_flight;
         to.queue.borrow_mut().push_back(message);
         announce(&to.waiters, IN);
@@ -214,7 +215,7 @@ impl UnixSocket {
         let from = if name == UnixName::Unnamed { None } else { Some(Address::Unix(name)) };
         let mut control = Vec::new();
         if self.endpoint.passes_credentials.get() {
-            control.push(Control::new(SOL_SOCKET, libc::SCM_CREDENTIALS, Credentials::of(message.process).as_bytes()));
+            control.push(Control::new(SOL_SOCKET, libc::SCM_CREDENTIALS, message.credentials.as_bytes()));
         }
         Received { from, control, ..Received::default() }
     }
@@ -233,10 +234,10 @@ impl UnixSocket {
         };
 
         let mut received = self.describe(first);
-        let first_sender = first.process;
+        let first_sender = first.credentials;
         for message in queue.iter_mut() {
             // With `SO_PASSCRED`, the credentials must be right for all bytes, so a read never mixes senders.
-            if self.endpoint.passes_credentials.get() && message.process != first_sender {
+            if self.endpoint.passes_credentials.get() && message.credentials != first_sender {
                 break;
             }
             let len = message.unread().len().min(limit - received.len);
@@ -326,7 +327,7 @@ impl Socket for UnixSocket {
         Ok(())
     }
 
-    fn listen(&self, wanted: u32, process: i32) -> Result<()> {
+    fn listen(&self, wanted: u32, caller: Ucred) -> Result<()> {
         require(self.endpoint.has_connections(), EOPNOTSUPP)?;
         // Unlike a TCP socket, a Unix socket must be bound before it listens.
         require(self.is_named(), EINVAL)?;
@@ -337,7 +338,7 @@ impl Socket for UnixSocket {
                 *state = State::Listening { backlog: wanted as usize, pending: VecDeque::new() }
             }
         }
-        self.endpoint.peer_credentials.set(Credentials::of(process));
+        self.endpoint.peer_credentials.set(caller);
         self.endpoint.announce_room();
         Ok(())
     }
@@ -351,8 +352,8 @@ impl Socket for UnixSocket {
         Ok((Box::new(socket), peer))
     }
 
-    fn connect(&self, to: &Target, process: i32) -> Result<()> {
-        if self.endpoint.has_connections() { self.connect_stream(to, process) } else { self.connect_datagrams(to) }
+    fn connect(&self, to: &Target, caller: Ucred) -> Result<()> {
+        if self.endpoint.has_connections() { self.connect_stream(to, caller) } else { self.connect_datagrams(to) }
     }
 
     fn shutdown(&self, how: Shutdown) -> Result<()> {
