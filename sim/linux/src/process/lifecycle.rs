@@ -66,6 +66,8 @@ impl Process {
             inotify: inotify::Instances::of_node(),
             started: Clock::Monotonic.now(),
             oom_score_adjustment: Cell::new(0),
+            reads: Default::default(),
+            writes: Default::default(),
             execs: Cell::new(0),
             exiting_thread: Cell::new(None),
             has_recorded_goroutines: Cell::new(false),

@@ -87,6 +87,8 @@ pub(crate) struct Process {
     pub started: Duration,
     /// What it has written to `/proc/self/oom_score_adj`.
     pub oom_score_adjustment: Cell<i32>,
+    pub reads: Transfers,
+    pub writes: Transfers,
     /// The number of times that it has replaced its program.
     pub execs: Cell<u32>,
     /// The thread that has called exit_group(2), unless that may have been in a signal handler.
@@ -108,6 +110,21 @@ pub(crate) struct FsContext {
     /// The working directory.
     pub directory: RefCell<Directory>,
     pub umask: Cell<u32>,
+}
+
+/// The calls of read(2) or of write(2), with their relatives, as `/proc/PID/io` counts them.
+#[derive(Default)]
+pub(crate) struct Transfers {
+    pub calls: Cell<usize>,
+    pub bytes: Cell<usize>,
+}
+
+impl Transfers {
+    /// Counts a call, and passes its result on.
+    pub(crate) fn count(&self, result: Result) -> Result {
+        self.calls.update(|calls| calls + 1);
+        result.inspect(|len| self.bytes.update(|bytes| bytes + len))
+    }
 }
 
 impl Process {

@@ -216,7 +216,7 @@ impl Process {
 
 impl Thread {
     /// The processes whose parent is this thread.
-    pub(super) fn children(&self) -> Vec<Rc<Process>> {
+    pub(crate) fn children(&self) -> Vec<Rc<Process>> {
         let mut children = self.process.table().children_of(self.process.id);
         children.retain(|child| child.relations.parent_thread.get() == self.id);
         children

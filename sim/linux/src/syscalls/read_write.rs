@@ -84,13 +84,16 @@ pub(super) async fn read(thread: &Thread, fd: Fd, buffers: Buffers, at: Option<i
     let flags = message_flags(open_flags(&file, flags)?);
     require(file.is_readable(), EBADF)?;
     buffers.check()?;
-    match &file.object {
+    let result = match &file.object {
         // Unlike recv(2), a read(2) of zero bytes does not consume a datagram.
         Object::Socket(_) if buffers.len() == 0 => Ok(0),
-        Object::Socket(socket) => Ok(receive(thread, &file, &**socket, &buffers, flags).await?.len.min(buffers.len())),
+        Object::Socket(socket) => {
+            receive(thread, &file, &**socket, &buffers, flags).await.map(|received| received.len.min(buffers.len()))
+        }
         Object::Stream(stream) => read_stream(thread, &file, &**stream, &buffers, flags).await,
         _ => read_file(thread, &file, &buffers, at).await,
-    }
+    };
+    thread.process.reads.count(result)
 }
 
 async fn read_stream(thread: &Thread, file: &Rc<OpenFile>, stream: &dyn Stream, into: &Buffers, flags: i32) -> Result {
@@ -144,7 +147,7 @@ pub(super) async fn write(thread: &Thread, fd: Fd, buffers: Buffers, at: Option<
     let flags = open_flags(&file, flags)?;
     require(file.is_writable(), EBADF)?;
     buffers.check()?;
-    write_to(thread, &file, Bytes::Caller(thread.memory, &buffers), at, flags).await
+    thread.process.writes.count(write_to(thread, &file, Bytes::Caller(thread.memory, &buffers), at, flags).await)
 }
 
 /// Writes to a file that is open for writing. `flags` are the status flags that apply to this write.

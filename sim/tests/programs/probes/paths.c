@@ -159,3 +159,23 @@ CASE(mmap_validates_flags_on_request) {
     M(mmap(0, 4096, RW, MAP_SHARED | 1 << 10, fd, 0));
     M(mmap(0, 4096, RW, MAP_SHARED_VALIDATE | 1 << 10, fd, 0));
 }
+
+/* The sum of the numbers that a format finds in the lines of a file. */
+static long sum_in(const char *path, const char *format) {
+    long sum = 0, number;
+    for (FILE *lines = fopen(path, "r"); fgets(buf, 1000, lines);)
+        sum += sscanf(buf, format, &number) == 1 ? number : 0;
+    return sum;
+}
+
+CASE(proc_files_for_metrics) {
+    long before = sum_in("/proc/self/io", "wchar: %ld");
+    file("f", 'a', 123);
+    R(sum_in("/proc/self/io", "wchar: %ld") - before);
+    before = sum_in("/proc/self/smaps", "Size: %ld kB");
+    mmap(0, 1 << 20, RW, ANON, -1, 0);
+    R(sum_in("/proc/self/smaps", "Size: %ld kB") - before);
+    pid_t child = CHILD();
+    R(sum_in("/proc/thread-self/children", "%ld") == child);
+    shell("grep lo: /proc/net/dev | wc -w; head -1 /proc/net/route | wc -w");
+}

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `etc` | the users, the hosts and the other databases of the C library |
 //! | `system` | what `/proc` and `/sys` say about the node |
-//! | `net` | the tables of sockets in `/proc/net` |
+//! | `net` | the tables of sockets, interfaces and routes in `/proc/net` |
 //! | `process` | `/proc/PID` |
 
 mod etc;

@@ -1,7 +1,7 @@
-//! The tables of sockets in `/proc/net`, in the formats of proc_pid_net(5), which ss(8), netstat(8) and lsof(8) read.
+//! The tables in `/proc/net`, in the formats of proc_pid_net(5), which ss(8), netstat(8) and lsof(8) read.
 //!
-//! They list the sockets that some process has open. A connection that is waiting to be accepted, or that only the
-//! kernel still holds, is left out.
+//! The tables of sockets list those that some process has open. A connection that is waiting to be accepted, or that
+//! only the kernel still holds, is left out.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -11,11 +11,13 @@ use libc::{AF_INET, AF_INET6, SOCK_DGRAM, SOCK_STREAM};
 
 use super::Generated;
 use crate::abi::socket::Address;
-use crate::fd::socket::Socket;
 use crate::fd::socket::inet::InetSocket;
+use crate::fd::socket::{Socket, interfaces};
 use crate::process::Thread;
 
 pub(super) const FILES: &[Generated] = &[
+    ("proc/net/dev", |_| devices()),
+    ("proc/net/route", |_| routes()),
     ("proc/net/tcp", |thread| table(thread, AF_INET, SOCK_STREAM)),
     ("proc/net/tcp6", |thread| table(thread, AF_INET6, SOCK_STREAM)),
     ("proc/net/udp", |thread| table(thread, AF_INET, SOCK_DGRAM)),
@@ -28,6 +30,24 @@ const HEADING: &str =
 // From Linux's `tcp_states.h`. A UDP socket is `ESTABLISHED` if it is connected, and otherwise `CLOSE`.
 const ESTABLISHED: u8 = 1;
 const CLOSE: u8 = 7;
+
+/// Traffic is not counted for each interface, so all counters are 0.
+fn devices() -> String {
+    let heading = "Inter-|   Receive                                                |  Transmit\n \
+                   face |bytes    packets errs drop fifo frame compressed multicast\
+                   |bytes    packets errs drop fifo colls carrier compressed\n";
+    let rows = interfaces::all().map(|interface| format!("{:>6}:{}\n", interface.name, " 0".repeat(16)));
+    heading.to_owned() + &rows.concat()
+}
+
+/// The only route is that to the network of the cluster.
+fn routes() -> String {
+    let heading = "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT";
+    let [_, interfaces::Interface { name, ipv4: (address, prefix), .. }] = interfaces::all();
+    let mask = (u32::MAX << (32 - prefix)).to_be();
+    let network = address.to_bits().to_be() & mask;
+    format!("{heading}\n{name}\t{network:08X}\t00000000\t0001\t0\t0\t0\t{mask:08X}\t0\t0\t0\n")
+}
 
 fn table(thread: &Thread, family: i32, style: i32) -> String {
     // The rows are keyed by inode, because several descriptors and processes may share one socket.

@@ -30,20 +30,23 @@ use crate::time::cpu_time;
 
 const FILES: &[Generated] = &[
     ("cgroup", |_| CGROUP.into()),
+    ("children", |thread| thread.children().iter().map(|child| format!("{} ", child.id)).collect()),
     ("cmdline", |thread| {
         let bytes = thread.process.memory().space().map(|space| space.command_line()).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
     }),
     ("comm", |thread| format!("{}\n", thread.command_name())),
     ("environ", |thread| thread.process.exe().env.iter().map(|it| String::from_utf8_lossy(it) + "\0").collect()),
+    ("io", io),
     ("limits", limits),
-    ("maps", maps),
+    ("maps", |thread| maps(thread, |_| String::new())),
     ("mountinfo", |_| {
         let line = |(id, (path, kind))| format!("{id} 1 0:{id} / {path} rw,noatime - {kind} {kind} rw\n");
         (1..).zip(file_systems()).map(line).collect()
     }),
     ("mounts", |_| file_systems().map(|(path, kind)| format!("{kind} {path} {kind} rw,noatime 0 0\n")).concat()),
     ("oom_score_adj", |thread| format!("{}\n", thread.process.oom_score_adjustment.get())),
+    ("smaps", smaps),
     ("stat", stat),
     ("statm", |thread| format!("{} {} 0 0 0 0 0\n", size(thread) / PAGE, RESIDENT / PAGE)),
     ("status", status),
@@ -273,7 +276,8 @@ fn size(thread: &Thread) -> usize {
     thread.process.memory().space().map_or(0, |space| space.visible_areas().map(|(range, _)| range.len()).sum())
 }
 
-fn maps(thread: &Thread) -> String {
+/// Lists the mappings. `details` gets the bytes of each, and returns the lines that follow its own.
+fn maps(thread: &Thread, mut details: impl FnMut(usize) -> String) -> String {
     let exe = thread.process.exe();
     let memory = thread.process.memory();
     let mut text = String::new();
@@ -306,8 +310,33 @@ fn maps(thread: &Thread) -> String {
         };
         let sharing = if *is_shared { 's' } else { 'p' };
         _ = writeln!(text, "{:x}-{:x} {rights}{sharing} {offset:08x} 00:00 0 {name}", range.start, range.end);
+        text += &details(range.len());
     }
     text
+}
+
+/// The fixed resident size of a process is attributed to its lowest mappings.
+fn smaps(thread: &Thread) -> String {
+    let mut left = RESIDENT;
+    maps(thread, |size| {
+        let resident = size.min(left);
+        left -= resident;
+        let lines = |names: &[&str], bytes: usize| {
+            String::from_iter(names.iter().map(|name| format!("{name}: {} kB\n", bytes >> 10)))
+        };
+        lines(&["Size"], size)
+            + &lines(&["Rss", "Pss", "Private_Dirty", "Referenced"], resident)
+            + &lines(&["Shared_Clean", "Shared_Dirty", "Private_Clean", "Swap"], 0)
+    })
+}
+
+/// Transfers between the page cache and the disk are not attributed to processes.
+fn io(thread: &Thread) -> String {
+    let Process { reads, writes, .. } = &*thread.process;
+    let counted =
+        [("rchar", &reads.bytes), ("wchar", &writes.bytes), ("syscr", &reads.calls), ("syscw", &writes.calls)];
+    let counted = counted.map(|(name, count)| format!("{name}: {}\n", count.get()));
+    counted.concat() + "read_bytes: 0\nwrite_bytes: 0\ncancelled_write_bytes: 0\n"
 }
 
 fn limits(thread: &Thread) -> String {
