@@ -53,6 +53,13 @@ impl Lock {
         LOCKS.with(|locks| !locks.held.borrow().iter().any(|held| held.conflicts_with(self)))
     }
 
+    /// The process whose POSIX record lock prevents this one, if this is such a lock too.
+    pub(crate) fn blocking_process(&self) -> Option<i32> {
+        let holder =
+            LOCKS.with(|locks| Some(locks.held.borrow().iter().find(|held| held.conflicts_with(self))?.process));
+        holder.filter(|holder| *holder > 0 && self.process > 0)
+    }
+
     fn conflicts_with(&self, other: &Lock) -> bool {
         let overlaps = self.range.start < other.range.end && other.range.start < self.range.end;
         (self.inode, self.family) == (other.inode, other.family)

@@ -291,10 +291,18 @@ impl Thread {
         result
     }
 
-    /// Notes something that would end the current wait. Only the invariants read it.
+    /// Notes something that would end the current wait, for the invariants and for the detection of deadlocks.
     #[inline]
     pub(crate) fn note_awaited(&self, awaited: Awaited) {
         self.call.awaited.borrow_mut().push(awaited);
+    }
+
+    /// The process for whose record lock it is waiting.
+    pub(crate) fn awaited_lock_holder(&self) -> Option<i32> {
+        match self.call.awaited.borrow().first()? {
+            Awaited::Lock(wanted) if self.call.is_blocked.get() => wanted.blocking_process(),
+            _ => None,
+        }
     }
 
     /// As [`Thread::wait`], for epoll_wait(2), sigtimedwait(2) and socket calls with a timeout. These fail with `EINTR`

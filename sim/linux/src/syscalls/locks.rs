@@ -15,11 +15,22 @@ async fn owner_of(open: &OpenFile) -> Result<&Owner> {
     Ok(open.locks.get_or_init(|| Owner::open_file(inode)))
 }
 
-/// Waits until no conflicting lock is held, and then takes the lock. Unlike Linux, it does not detect deadlocks.
+/// Whether waiting for a record lock would close a cycle of processes. As on Linux, a long one is missed.
+fn would_deadlock(thread: &Thread, wanted: &Lock) -> bool {
+    const MAX_STEPS: usize = 12;
+    let table = thread.process.table();
+    let next = |id: &i32| table.get(*id).ok()?.threads().iter().find_map(|waiter| waiter.awaited_lock_holder());
+    std::iter::successors(wanted.blocking_process(), next).take(MAX_STEPS).any(|id| id == thread.process.id)
+}
+
+/// Waits until no conflicting lock is held, and then takes the lock.
 async fn lock(thread: &Thread, owner: &Owner, wanted: Lock) -> Result<()> {
     let mut attempt = |waker: &_| {
         if owner.conflict(&wanted).is_none() {
             return Some(Ok(()));
+        }
+        if would_deadlock(thread, &wanted) {
+            return Some(Err(EDEADLK));
         }
         owner.wake_on_release(waker);
         thread.note_awaited(Awaited::Lock(wanted.clone()));

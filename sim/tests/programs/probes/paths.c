@@ -179,3 +179,20 @@ CASE(proc_files_for_metrics) {
     R(sum_in("/proc/thread-self/children", "%ld") == child);
     shell("grep lo: /proc/net/dev | wc -w; head -1 /proc/net/route | wc -w");
 }
+
+static int wait_for_byte(int fd, int offset) {
+    return fcntl(fd, F_SETLKW, &(struct flock){F_WRLCK, SEEK_SET, offset, 1});
+}
+
+/* Whichever process closes the cycle gets the error, and the other gets its lock. */
+CASE(record_locks_in_a_cycle) {
+    int fd = file("f", 'a', 2), ready[2], status;
+    pipe(ready);
+    wait_for_byte(fd, 0);
+    CHILD(wait_for_byte(fd, 1); write(ready[1], "", 1); _exit(wait_for_byte(fd, 0) ? errno : 0));
+    read(ready[0], buf, 1);
+    int error = wait_for_byte(fd, 1) ? errno : 0;
+    close(fd);
+    wait(&status);
+    T(error + WEXITSTATUS(status));
+}

@@ -94,8 +94,7 @@ table! {
         Full dup(old: Fd) => fcntl::dup(thread, old);
         Full dup2(old: Fd, new: Fd) => fcntl::dup2(thread, old, new);
         Full dup3(old: Fd, new: Fd, flags: DescriptorFlags) => fcntl::dup3(thread, old, new, flags);
-        /// Leases, `F_SETSIG` and `F_NOTIFY` are declined. `O_ASYNC` signals only input events. Deadlocks between
-        /// record locks are not detected.
+        /// Leases, `F_SETSIG` and `F_NOTIFY` are declined. `O_ASYNC` signals only input events.
         Partial fcntl(fd: Fd, operation: FcntlOperation, argument: Hex) => fcntl::fcntl(thread, fd, operation, argument).await;
         /// The supported requests are the generic ones for all files, `SIOCOUTQ`, those that read or change the
         /// settings of a terminal, which have no effect, and those that describe a network interface.
