@@ -106,8 +106,8 @@
 //!
 //! A program runs as user 1000, unless it is given a [user](Program::user). Threads have Linux's user ids, groups and
 //! capabilities, which decide their access to files, shared memory and the signals of other processes. So a program can
-//! start as root, change owners, and drop its privileges. As in a container, root cannot mount, set the clock or raise a
-//! hard limit. Nor can it create devices, open raw sockets or call `chroot`.
+//! start as root, change owners, and drop its privileges. As in a container, root cannot mount, set the clock or raise
+//! a hard limit. Nor can it create devices, open raw sockets or call `chroot`.
 //!
 //! A file has an owner if a program with a user has created it or called `chown` on it, or if it is in a root directory
 //! with a [table of owners](OWNERS). Any other file, and `/` itself, belongs to whoever uses it.

@@ -177,8 +177,10 @@ table! {
         Full fchmodat(dir: Fd, path: Text, mode: Mode) => stat::chmod(thread, named_file(thread, at(dir, path), 0)?, mode).await;
         Full fchmodat2(dir: Fd, path: Text, mode: Mode, flags: AtFlags)
             => stat::chmod(thread, named_file(thread, at(dir, path), flags)?, mode).await;
-        Full chown(path: Text, user: i32, group: i32) => stat::chown(thread, named_file(thread, cwd(path), 0)?, user, group).await;
-        Full lchown(path: Text, user: i32, group: i32) => stat::chown(thread, named_file(thread, cwd(path), NOFOLLOW)?, user, group).await;
+        Full chown(path: Text, user: i32, group: i32)
+            => stat::chown(thread, named_file(thread, cwd(path), 0)?, user, group).await;
+        Full lchown(path: Text, user: i32, group: i32)
+            => stat::chown(thread, named_file(thread, cwd(path), NOFOLLOW)?, user, group).await;
         Full fchown(fd: Fd, user: i32, group: i32) => stat::chown(thread, open_file(thread, fd)?, user, group).await;
         Full fchownat(dir: Fd, path: Text, user: i32, group: i32, flags: AtFlags)
             => stat::chown(thread, named_file(thread, at(dir, path), flags)?, user, group).await;
@@ -467,7 +469,8 @@ table! {
         /// Thread names, subreapers, the parent-death signal, capabilities and `PR_SET_NO_NEW_PRIVS` are supported. The
         /// settings for core dumps and huge pages are stored but have no effect. Timer slack extends only sleeps that
         /// are shorter than the slack. In Go's runtime, a series of such sleeps grows to a millisecond each.
-        Partial prctl(operation: PrctlOperation, first: Hex, second: Hex) => sys::prctl(thread, operation, first, second);
+        Partial prctl(operation: PrctlOperation, first: Hex, second: Hex)
+            => sys::prctl(thread, operation, first, second);
         /// The limits on file descriptors, file size, CPU time, address space, data size, threads and queued signals
         /// are enforced. The stack of the main thread has from 8 MiB to 1 GiB, as the limit was at the `execve`.
         Partial prlimit64(process: i32, resource: Resource, new: In<Rlimit>, old: Out<Rlimit>)
