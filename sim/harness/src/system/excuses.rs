@@ -88,6 +88,9 @@ excuses! {
     ClientCutOff = "client-cut-off",
         "The missing exit code of a client that prints its own history.",
         "It begins another operation after its phase or, with the model `none`, runs for all of `quiet`.";
+    TestDuringFaults = "test-during-faults",
+        "A test that fails during the faults, or a suite that has no result then.",
+        "The run has had a fault, and the test is not `tolerant`. For a suite, none of its tests is.";
 
     // Sweeps.
     VacuousRun = "vacuous-run",

@@ -199,6 +199,7 @@ impl Programs {
             && role.root.as_deref() == self.root_of(name)
             && requests.all(|requests| self.are_commands_declared(requests, declared))
             && has_operations == written.get("operations").is_some()
+            && role.tests.is_some() == written.get("tests").is_some()
             && (name != CLIENT || self.custom_operations().eq(&role.custom))
             && role.ready.is_some() == written.get("ready").is_some()
     }

@@ -33,7 +33,7 @@ use seedbed::{Client, Cluster, Date, Manifest, NoArgs, Phase, System};
 
 use base::template::CLIENT;
 use clients::history::Printed;
-use clients::{checks, connect, custom, mixed, program, read_all, restart, trial};
+use clients::{checks, connect, custom, mixed, program, read_all, restart, suite, trial};
 use config::events::{Event, READY, event_name};
 use config::folds::{Candidates, Invariant, Metrics, Selector};
 use config::operations::COMMAND;
@@ -70,15 +70,16 @@ impl Programs {
         let has_program = client_has("command") || client_has("bin");
         let has_operations = client_has("operations");
         let only_connects = !has_program && !has_operations;
+        let is_suite = client.is_some() && client_has("tests");
 
-        if has_program && (client.is_none() || !has_operations) {
+        if has_program && !is_suite && (client.is_none() || !has_operations) {
             m.workload("program", program::run);
         }
         if has_operations {
             m.workload("mixed", mixed::run).precondition("mixed", mixed::check).workload("read-all", read_all::run);
             m.suggest_on(Phase::Final, "read-all", "client-0");
         }
-        if has_program || has_operations {
+        if (has_program && !is_suite) || has_operations {
             m.some_ops::<Printed>(|kind| client.is_none_or(|client| declared::may_record(client, kind)));
             m.check::<checks::HistoryIsLinearizable>().check::<checks::TransactionsAreIsolated>();
             m.check::<checks::HistoryFitsModel>();
@@ -105,6 +106,10 @@ impl Programs {
         if client.is_none() || only_connects {
             m.workload("connect", connect::any).workload("connect-all", connect::all).ops::<connect::Connection>();
             m.suggest_on(Phase::Final, "connect-all", "client-0");
+        }
+        if client_has("tests") {
+            m.workload("tests", suite::during_faults).workload("tests-after-heal", suite::after_heal);
+            m.ops::<suite::Tests>().suggest_on(Phase::Final, "tests-after-heal", "client-0");
         }
         m.client_role(CLIENT);
     }
@@ -138,7 +143,7 @@ impl Programs {
     /// Declares the workload `ready`, and the event of the same name.
     fn declare_setup(&self, m: &mut Manifest<Self>) {
         m.workload("ready", get_ready);
-        let keys_with_setup = ["ready", "init", "after_start", "operations"];
+        let keys_with_setup = ["ready", "init", "after_start", "operations", "tests"];
         if self.has("setup") || self.has_writable_files() || keys_with_setup.iter().any(|key| self.any_role_has(key)) {
             m.suggest_on(Phase::Setup, "ready", "client-0");
         }
@@ -177,13 +182,16 @@ impl Programs {
     }
 }
 
-/// The workload `ready`: it waits for the servers, runs the steps of `setup`, and tries the operations.
+/// The workload `ready`: it waits for the servers, runs the steps of `setup`, and tries the operations or the tests.
 async fn get_ready(cx: Client<Params>, _: NoArgs) {
     let has_operations = !cx.params.roles[CLIENT].operations.is_empty();
     if cx.index != 0 {
         return;
     }
     let is_set_up = setup::run(&cx.params).await;
+    if is_set_up && cx.params.roles[CLIENT].tests.is_some() {
+        suite::try_without_faults(&cx.params).await;
+    }
     if !is_set_up || !has_operations {
         return;
     }

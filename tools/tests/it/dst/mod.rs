@@ -28,6 +28,7 @@ mod start;
 #[path = "../../../../sim/tests/it/scenario/store.rs"]
 mod store;
 mod stories;
+mod suites;
 mod sweep;
 mod system;
 mod tcp;

@@ -6,6 +6,7 @@
 //! | `request`, `connect` | a step or a request with the patterns for its reply; how the client reaches the servers |
 //! | `operations`, `history` | the requests for each operation of a model; how the history is checked |
 //! | `files` | the initial files of a node |
+//! | `suite` | the table `tests` of a client that is a test suite |
 //! | `events`, `folds` | lines that are events; the selectors, invariants and metrics over events |
 //! | `validation` | the errors that involve several keys |
 
@@ -18,6 +19,7 @@ pub(crate) mod operations;
 pub(crate) mod params;
 pub(crate) mod request;
 pub(crate) mod role;
+pub(crate) mod suite;
 mod validation;
 
 use seedbed::scenario::Diagnostic;

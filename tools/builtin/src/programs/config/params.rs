@@ -198,7 +198,8 @@ impl Params {
 
     /// Whether a workload may begin. If the scenario omits its setup, the run ends with an error.
     pub(crate) fn is_set_up(&self) -> bool {
-        let is_needed = !self.setup.is_empty() || !self.roles[CLIENT].operations.is_empty();
+        let client = &self.roles[CLIENT];
+        let is_needed = !self.setup.is_empty() || !client.operations.is_empty() || client.tests.is_some();
         let is_skipped = is_needed && !self.has_set_up.get() && setup_time_left().is_none();
         if is_skipped {
             let help = "add a [[workload]] with name = \"ready\", phase = \"setup\" and on = \"client-0\"";

@@ -14,6 +14,7 @@ use super::files::Entry;
 use super::history::CheckSettings;
 use super::operations::Operations;
 use super::request::Requests;
+use super::suite::Suite;
 use super::{first_set, no_effect};
 use crate::programs::base::template::Template;
 
@@ -73,6 +74,8 @@ pub(crate) struct Role {
     pub versions: BTreeMap<String, Version>,
     /// For the role `client`: the model against which the history of operations is checked.
     pub history: Option<CheckSettings>,
+    /// For the role `client`: makes its command a test suite, in which each failing test is a bug.
+    pub tests: Option<Suite>,
     /// For the role `client`: how the built-in client and the steps reach the servers. A client that has neither
     /// `operations` nor a program only opens connections.
     pub connect: Option<Connect>,
@@ -223,7 +226,7 @@ impl Role {
         for (name, version) in &self.versions {
             version.validate(&format!("{table}.versions.{name}"))?;
         }
-        Ok(())
+        self.tests.as_ref().map_or(Ok(()), Suite::validate)
     }
 
     /// The first key that would have no effect, and why.
@@ -248,6 +251,9 @@ impl Role {
         }
 
         // The keys for another kind of client.
+        if self.tests.is_some() && (!has_program || has_operations || self.history.is_some()) {
+            return Some(("tests", "it needs a command, and neither `operations` nor `history`"));
+        }
         if has_operations && has_program && !self.operations.are_calls() {
             return Some(("operations", "a client program needs a list of its operations, and no requests"));
         }
@@ -292,6 +298,7 @@ impl Role {
             ("history", self.history.is_some()),
             ("operations", !self.operations.is_empty()),
             ("connect", self.connect.is_some()),
+            ("tests", self.tests.is_some()),
             ("keys", self.keys.is_some()),
             ("value_bytes", self.value_bytes.is_some()),
         ])
