@@ -9,6 +9,7 @@
 
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 
+mod image;
 mod maelstrom;
 mod programs;
 mod test;
@@ -19,6 +20,7 @@ use seedbed::{DynSystem, System};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
+pub use image::{image_digests, image_named, root_of_image};
 pub use test::output::{OutputPart, OutputParts};
 pub use test::runner::Runner;
 pub use test::variables::{provide_variables, variables};

@@ -22,6 +22,7 @@ use crate::base::exit::BadInput;
 use crate::base::files;
 use crate::base::observer::{Observer, Silent};
 use crate::catalog::executables::{self, DIRECTORY, hash_of};
+use crate::catalog::programs::image_digests;
 
 /// The name of the file that lists the copies.
 pub(crate) const MANIFEST: &str = "programs.json";
@@ -34,6 +35,9 @@ pub(crate) const ROOT: &str = "root";
 pub(super) struct Manifest {
     /// The original path of each executable, by name.
     pub executables: BTreeMap<String, PathBuf>,
+    /// The digest of each container image. It is only for the reader.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    images: BTreeMap<String, String>,
     /// The hash of each file or directory that has a copy, by its original path.
     pub files: BTreeMap<PathBuf, String>,
     /// The length of each file that is known to exist, but has no copy.
@@ -105,8 +109,10 @@ pub(crate) fn write(bundle: &Path, system: &dyn DynSystem, report: &Report, othe
         }
     }
 
+    let executables = executables::prepare([system], &Silent)?;
     let manifest = Manifest {
-        executables: executables::prepare([system], &Silent)?,
+        images: image_digests(executables.iter()),
+        executables,
         files: report.programs.files.read.clone(),
         unread: report.programs.files.unread.clone(),
         modified: report.programs.files.modified.clone(),

@@ -266,6 +266,10 @@ fn unusable(draft: &Draft, system: &Description) -> Vec<Diagnostic> {
     };
     let command = |executable: &Arc<dyn DynExecutable>| {
         let problem = Diagnostic::error(executable.prepare().err()?.to_string());
+        if let Some(image) = programs::image_named(executable.name()) {
+            let help = "build, pull or save the image anew; a path must begin with `.` or `/`";
+            return Some(problem.at(place_of(image)?).label("cannot run").help(help));
+        }
         let help = "specify a command in PATH, or a path relative to the working directory";
         let help = help_to_install(system).unwrap_or(help.to_owned());
         Some(problem.at(place_of(executable.name())?).label("cannot run").help(help))

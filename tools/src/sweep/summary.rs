@@ -28,6 +28,7 @@ use crate::analysis::crash_states::CrashStates;
 use crate::analysis::metrics::Figures;
 use crate::base::build::Build;
 use crate::base::text;
+use crate::catalog::programs::image_digests;
 use crate::exec::pool::shard::Shard;
 use crate::sweep::trends::Context;
 use crate::sweep::trends::bugs::Bug;
@@ -42,6 +43,9 @@ pub(crate) struct Summary {
     pub(super) version: String,
     /// The build that made the runs.
     pub build: Build,
+    /// The digest of each container image, by its name in the scenarios.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub images: BTreeMap<String, String>,
     /// The seeds that were asked for, from the first to before the last; none if only time limits the sweep.
     pub seeds: Option<[u64; 2]>,
     /// The first seed of each scenario.
@@ -288,6 +292,7 @@ impl Summary {
         Summary {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             build: build.clone(),
+            images: image_digests(definition.executables.iter().map(|(name, built)| (name, &built.path))),
             seeds: request.seeds.as_ref().map(|seeds| [seeds.start, seeds.end]),
             first_seed: request.first_seed(),
             label: request.label.clone(),

@@ -45,9 +45,7 @@ const ASAN_DEFAULTS: &[u8] = b"detect_leaks=0:";
 /// Creates the process tree of a program, with the host's files that it sees below its disk. If the program has a root
 /// directory, its executable is looked up there.
 pub(crate) fn set_up(mut program: Spawn) -> Result<Rc<ProcessTree>, LoadError> {
-    if program.root_directory.is_some() {
-        program.started_as = program.path.is_absolute().then(|| program.path.clone());
-    } else if installation::is_in_virtual_environment(&program.host, &program.path) {
+    if program.root_directory.is_none() && installation::is_in_virtual_environment(&program.host, &program.path) {
         let file = links::resolve_on_host(&program.host, &program.path);
         program.started_as = Some(std::mem::replace(&mut program.path, file));
     }
@@ -57,11 +55,12 @@ pub(crate) fn set_up(mut program: Spawn) -> Result<Rc<ProcessTree>, LoadError> {
 
     if let Some(root) = &tree.program.root_directory {
         let command = to_text(&tree.program.path);
-        let (_, real) = lower::find_executable(&tree, &command).map_err(|_| {
+        let (named, real) = lower::find_command(&tree, &command).ok_or_else(|| {
             let help = "give its absolute path within that directory, or add it there";
             LoadError::Program(format!("the root directory `{}` has no command `{command}`: {help}", root.display()))
         })?;
-        ProcessTree::settings(&mut tree).path = real;
+        let program = ProcessTree::settings(&mut tree);
+        (program.started_as, program.path) = (Some(named), real);
     }
     Ok(tree)
 }
@@ -82,7 +81,9 @@ impl Invocation {
         let program = &tree.program;
         let path = mounts::executable_path(program);
         let contents = read(&program.host, &program.path)?;
-        let named = format!("/{path}");
+        // A script sees the path by which it was found, and may choose its behaviour by the name of that link.
+        let in_root = program.started_as.as_deref().filter(|_| program.root_directory.is_some());
+        let named = in_root.map_or_else(|| format!("/{path}"), to_text);
         let file = ExecFile { path, real: Some(program.path.clone()), contents };
         let bytes = |texts: &[String]| texts.iter().map(|text| text.as_bytes().to_vec()).collect();
         let exe = Exe { name: program.name.as_str().into(), file, env: bytes(&program.env) };

@@ -30,6 +30,7 @@ use crate::binfmt::{self, Invocation};
 use crate::fd::Object;
 use crate::fd::console::{Output, StdoutUse};
 use crate::fd::pipe::PipeEnd;
+use crate::fd::socket::name_server;
 use crate::host::{files, processor};
 use crate::paths;
 use crate::process::{Process, ProcessTable, ProcessTree, Spawn, Thread, random_stream};
@@ -37,11 +38,12 @@ use crate::process::{Process, ProcessTable, ProcessTree, Spawn, Thread, random_s
 /// Starts a program on the running node, and returns its main process.
 pub(crate) fn spawn(mut program: Spawn) -> Result<Rc<Process>, LoadError> {
     let mounted = program.mounts.iter().map(|(directory, _)| directory);
-    for directory in mounted.chain(&program.root_directory) {
+    for directory in mounted.chain(&program.root_directory).chain(program.volumes.values().flatten()) {
         let missing = |error| format!("cannot mount `{}`: {error}; correct the path", directory.display());
         files::open(&program.host, directory).map_err(|error| LoadError::Host(missing(error)))?;
     }
 
+    name_server::add_aliases(&program.aliases);
     processor::hide_features(&mut program.env);
     let mut tree = binfmt::set_up(program)?;
     user::set_up(&mut tree).map_err(LoadError::Host)?;

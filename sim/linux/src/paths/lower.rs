@@ -4,6 +4,7 @@
 //! with the installations of the program, its overlays, and the targets of the symbolic links in all of these. Nothing
 //! here is ever written: a file is [copied to the disk](super::copy_up) before a program changes it.
 
+use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 
 use seedbed_core::devices::disk::{Attributes, Owner};
@@ -41,7 +42,7 @@ pub(super) fn is_at_own_path(program: &Spawn, real: &Path) -> bool {
 pub(crate) fn set_up(tree: &ProcessTree) {
     let program = &tree.program;
     if let Some(directory) = &program.root_directory {
-        return tree.lower.borrow_mut().push((String::new(), directory.clone()));
+        return set_up_root(tree, directory);
     }
 
     for top in SYSTEM {
@@ -54,6 +55,28 @@ pub(crate) fn set_up(tree: &ProcessTree) {
     if let Some((at, directory)) = mounts::relocation(program).zip(installation::own_directory(&program.path)) {
         add(tree, &at, directory);
     }
+}
+
+/// Makes the layer of a root directory and the volumes over it. The first entry that covers a path provides it.
+fn set_up_root(tree: &ProcessTree, root: &Path) {
+    tree.lower.borrow_mut().push((String::new(), root.to_owned()));
+    let place = |(at, original): (&String, &Option<PathBuf>)| {
+        // The result has none of the root directory's links, which the host must not follow.
+        let at = resolve(tree, at, true)?;
+        let real = original.clone().unwrap_or_else(|| root.join(to_path(&at)));
+        Some((at, real))
+    };
+    let mut volumes = Vec::from_iter(tree.program.volumes.iter().filter_map(place));
+    volumes.sort_by_key(|(at, real)| (Reverse(at.len()), real.starts_with(root)));
+    tree.lower.borrow_mut().splice(..0, volumes);
+}
+
+/// Whether a container runtime would create a missing directory, for a volume or for the working directory.
+fn is_created(tree: &ProcessTree, path: &str) -> bool {
+    let leads_to = |at: &str| below(at, path).is_some();
+    tree.program.root_directory.is_some()
+        && (tree.lower.borrow().iter().any(|(at, _)| leads_to(at))
+            || tree.program.directory.as_ref().is_some_and(|at| leads_to(&normalize(at))))
 }
 
 /// Adds a file or a directory of the host at a normalized path, unless the layer has something there already.
@@ -120,6 +143,7 @@ pub(super) fn find(tree: &ProcessTree, path: &str) -> Option<Result<Found>> {
         // The disk has a directory where the layer has a link. What lies below that directory is the link's target.
         Err(EXDEV) => find(tree, &resolve(tree, path, false).filter(|resolved| resolved != path)?),
         Err(ENOTDIR) => Some(Err(ENOTDIR)),
+        Err(ENOENT) if is_created(tree, path) => Some(Ok(Found::ANCESTOR)),
         // Any other error counts as absence. A container image may have device files, for example.
         Err(_) => None,
     }
@@ -135,6 +159,14 @@ pub(super) fn stated(tree: &ProcessTree, path: &str) -> Option<(u32, Owner)> {
     tree.owners.as_ref()?.get(path).copied()
 }
 
+/// Whether an existing path is not the root directory's own, but was bound or created there. It then has no owner.
+fn is_added_to_root(tree: &ProcessTree, path: &str) -> bool {
+    let Some(((real, links), root)) = on_host(tree, path).zip(tree.program.root_directory.as_ref()) else {
+        return false;
+    };
+    !real.starts_with(root) || matches!(files::status(&tree.program.host, &real, links), Err(ENOENT))
+}
+
 /// The attributes of an entry. They depend neither on the host's umask nor on its users.
 pub(super) fn attributes(tree: &ProcessTree, path: &str, found: &Found) -> Attributes {
     let default = match found.entry {
@@ -142,6 +174,9 @@ pub(super) fn attributes(tree: &ProcessTree, path: &str, found: &Found) -> Attri
         _ if found.is_executable => 0o755,
         _ => 0o644,
     };
+    if tree.owners.is_some() && is_added_to_root(tree, path) {
+        return found.attributes(default);
+    }
     let (permissions, owner) = stated(tree, path).unwrap_or((default, Owner::ROOT));
     Attributes { owner: tree.owners.is_some().then_some(owner), ..found.attributes(permissions) }
 }
@@ -159,12 +194,25 @@ pub(super) fn names(tree: &ProcessTree, directory: &str) -> Vec<String> {
     let on_host = resolve(tree, directory, true).and_then(|resolved| on_host(tree, &resolved));
     let listed = on_host.and_then(|(real, links)| files::list(&program.host, &real, links).ok());
     let mut names = listed.unwrap_or_default();
-    if !directory.is_empty() || !program.overlays.is_empty() {
+    if !directory.is_empty() || !program.overlays.is_empty() || !program.volumes.is_empty() {
         names.extend(tree.lower.borrow().iter().filter_map(|(at, _)| next_name(at, directory).map(str::to_owned)));
     }
     // This leaves out the entries that a program has removed, and those that cannot be looked up.
     names.retain(|name| find(tree, &normalize(&format!("{directory}/{name}"))).is_some());
     names
+}
+
+/// Finds the command of a program with a root directory, as execvp(3) would with its `PATH` and its working directory.
+/// Returns the absolute path with its links, and the path on the host.
+pub(crate) fn find_command(tree: &ProcessTree, command: &str) -> Option<(PathBuf, PathBuf)> {
+    let Spawn { env, directory, .. } = &tree.program;
+    let variable = env.iter().find_map(|variable| variable.strip_prefix("PATH="));
+    let searched = if command.contains('/') { "" } else { variable.unwrap_or(PATH) };
+    searched.split(':').find_map(|searched| {
+        let path = PathBuf::from_iter(["/", directory.as_deref().unwrap_or_default(), searched, command].map(to_path));
+        let (_, real) = find_executable(tree, &to_text(&path)).ok()?;
+        Some((path, real))
+    })
 }
 
 /// Finds an executable that the simulator starts, by its path or by its name in the default `PATH`. The disk is not

@@ -50,10 +50,13 @@ fn on_host(program: &Spawn, path: &str) -> Option<(PathBuf, Links)> {
 /// The normalized path at which a program sees a file of the host, if it sees it.
 pub(crate) fn visible_path(program: &Spawn, real: &Path) -> Option<String> {
     let in_mount = |(directory, at): &(PathBuf, String)| Some(Path::new(at).join(real.strip_prefix(directory).ok()?));
-    let below_disk = || match &program.root_directory {
-        Some(root) => real.strip_prefix(root).ok().map(Path::to_owned),
-        None => lower::is_at_own_path(program, real).then(|| real.to_owned()),
-    };
+    let below_disk =
+        || match &program.root_directory {
+            Some(root) => real.strip_prefix(root).ok().map(Path::to_owned).or_else(|| {
+                program.volumes.iter().find_map(|(at, original)| in_mount(&(original.clone()?, at.clone())))
+            }),
+            None => lower::is_at_own_path(program, real).then(|| real.to_owned()),
+        };
     program.mounts.iter().rev().find_map(in_mount).or_else(below_disk).map(|path| normalize(&to_text(&path)))
 }
 

@@ -1,8 +1,10 @@
 //! The settings with which a program is started.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use seedbed_core::api::node;
 use seedbed_core::programs::Executables;
 
 use crate::fd::console::StdoutUse;
@@ -26,6 +28,13 @@ pub(crate) struct Spawn {
     pub overlays: Vec<PathBuf>,
     /// A directory of the host that lies below all of the disk, in place of the host's own software.
     pub root_directory: Option<PathBuf>,
+    /// What lies over the root directory and below the disk, by absolute path: a path of the host, or else the root
+    /// directory's own files.
+    pub volumes: BTreeMap<String, Option<PathBuf>>,
+    /// The host name, if it is not the name of the node.
+    pub hostname: Option<String>,
+    /// Further names of the node for the name servers.
+    pub aliases: Vec<String>,
     /// Further executables whose installations it sees.
     pub installed: Vec<PathBuf>,
     /// `USER[:GROUP]`.
@@ -61,6 +70,10 @@ pub(crate) struct Spawn {
 }
 
 impl Spawn {
+    pub(crate) fn hostname(&self) -> String {
+        self.hostname.clone().unwrap_or_else(|| node::this().name().to_string())
+    }
+
     pub(crate) fn stdout_use(&self) -> StdoutUse {
         match (self.is_read, self.is_server) {
             (false, _) => StdoutUse::Log,

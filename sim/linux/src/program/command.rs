@@ -112,6 +112,40 @@ impl Program {
         self
     }
 
+    /// Puts a file or a directory of the host at the absolute path `at` of the [root directory](Program::root), like a
+    /// container's bind mount. Changes go to the node's disk, and never reach the host. Without a root directory, use
+    /// [`overlay`](Program::overlay).
+    pub fn bind(mut self, original: impl Into<PathBuf>, at: &str) -> Program {
+        self.0.volumes.insert(at.to_owned(), Some(original.into()));
+        self
+    }
+
+    /// Provides a directory at the absolute path `at` of the [root directory](Program::root), like a container's new
+    /// volume. It begins with what the root directory has there, even within a directory of [`bind`](Program::bind).
+    pub fn volume(mut self, at: &str) -> Program {
+        self.0.volumes.insert(at.to_owned(), None);
+        self
+    }
+
+    /// Sets the host name that the program sees, which is also an [alias](Program::alias). The default is the name of
+    /// the node.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the name is longer than 64 bytes.
+    pub fn hostname(mut self, name: &str) -> Program {
+        assert!(name.len() <= 64, "expected a host name of at most 64 bytes, found {name:?}");
+        self.0.hostname = Some(name.to_owned());
+        self.alias(name)
+    }
+
+    /// Makes all name servers resolve a further name to the node, from the start of the program to the end of the run.
+    /// Several nodes can have the same alias. It hides a role of that name.
+    pub fn alias(mut self, name: &str) -> Program {
+        self.0.aliases.push(name.to_owned());
+        self
+    }
+
     /// Lets the program see the installation of another declared executable, as it sees its own, and puts the directory
     /// of that executable first in the default `PATH`. A script can then start the tools that come with a server.
     ///
@@ -135,7 +169,8 @@ impl Program {
         self
     }
 
-    /// Sets the working directory, which must exist. The default is `/`.
+    /// Sets the working directory, which must exist unless the program has a [root directory](Program::root).
+    /// The default is `/`.
     pub fn current_dir(mut self, path: &str) -> Program {
         self.0.directory = Some(path.to_owned());
         self

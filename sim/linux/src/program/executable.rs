@@ -31,8 +31,6 @@ enum Source {
     GoHelper(GoCommand),
     /// A name to search for, or a path.
     Installed(PathBuf),
-    /// A root directory, and a name or a path within it.
-    InRoot(PathBuf, PathBuf),
 }
 
 impl Executable {
@@ -65,13 +63,6 @@ impl Executable {
     pub fn installed(path: impl Into<PathBuf>) -> Executable {
         let path = path.into();
         Executable { name: file_name(&path), source: Source::Installed(path) }
-    }
-
-    /// An executable in a [root directory](super::Program::root), given as an absolute path within it or as a name to
-    /// look up in the default `PATH`. Declaring it only serves to report a missing one before the first run.
-    pub fn in_root(root: impl Into<PathBuf>, command: &str) -> Executable {
-        let root = root.into();
-        Executable { name: format!("{}:{command}", root.display()), source: Source::InRoot(root, command.into()) }
     }
 
     /// Renames the executable, for example to `v2/server` to distinguish it from another release. Signatures contain
@@ -120,9 +111,6 @@ impl Executable {
             }
             Source::GoTests(go, import_path) => go.build(import_path)?,
             Source::GoHelper(go) => return go.build_helper(Path::new(&self.name)),
-            Source::InRoot(root, command) => {
-                return check(Spawn { path: command.clone(), root_directory: Some(root.clone()), ..Spawn::default() });
-            }
             Source::Installed(path) if path.components().count() > 1 => path.clone(),
             Source::Installed(name) => {
                 let directories = std::env::var_os("PATH").unwrap_or_default();
@@ -154,7 +142,7 @@ impl DynExecutable for Executable {
     }
 
     fn is_built(&self) -> bool {
-        !matches!(self.source, Source::Installed(_) | Source::InRoot(..))
+        !matches!(self.source, Source::Installed(_))
     }
 
     fn prepare(&self) -> Result<PathBuf, ExecutableError> {
@@ -209,6 +197,16 @@ pub fn files_of(executable: &Path) -> Vec<PathBuf> {
 pub fn interpreter_of(script: &Path) -> Vec<String> {
     let words = loader::MappedFile::open(script).ok().and_then(|file| crate::binfmt::interpreter(file.bytes()));
     words.iter().flatten().map(|word| String::from_utf8_lossy(word).into_owned()).collect()
+}
+
+/// Reads a file of the host as a program would: the run then depends on it, and its bundle has a copy.
+///
+/// # Errors
+///
+/// Fails if the file cannot be read.
+pub fn read_host_file(path: &Path) -> io::Result<Vec<u8>> {
+    let file = crate::host::files::open(&Executables::provided(), path)?.ok_or(io::ErrorKind::IsADirectory)?;
+    Ok(file.read()?.bytes().to_vec())
 }
 
 /// Checks that a program can be loaded, and returns the path of its executable on the host.

@@ -285,7 +285,7 @@ mod tool;
 
 pub use command::{Child, MainProcessKilled, Program};
 pub use debugger::{running_thread, stop_debugger};
-pub use executable::{Executable, code_map, files_of, interpreter_of};
+pub use executable::{Executable, code_map, files_of, interpreter_of, read_host_file};
 pub use go::{GoCommand, GoPackage, scratch_directory};
 pub use image::DiskImage;
 pub use seedbed_core::programs::ExecutableError;

@@ -1,8 +1,6 @@
 //! The calls on the limits of a process, prctl(2), getrandom(2), and the calls that describe the system. No answer
 //! depends on the host.
 
-use seedbed_core::api::node;
-
 use super::time::TIMER_SLACK;
 use crate::abi::errno::*;
 use crate::abi::types::Rlimit;
@@ -50,7 +48,8 @@ pub(super) fn getrandom(thread: &Thread, into: Ptr<u8>, len: usize, flags: u32) 
 
 /// uname(2). The fields are the system, the host name, the release, the version, the machine and the domain name.
 pub(super) fn uname(thread: &Thread, into: Ptr<[[u8; 65]; 6]>) -> Result<()> {
-    thread.write(into, ["Linux", &node::this().name(), RELEASE, "#1", "x86_64", "(none)"].map(text_field))
+    let hostname = thread.process.program().hostname();
+    thread.write(into, ["Linux", &hostname, RELEASE, "#1", "x86_64", "(none)"].map(text_field))
 }
 
 pub(super) fn sysinfo(thread: &Thread, into: Ptr<SystemInformation>) -> Result<()> {

@@ -91,33 +91,30 @@ impl Programs {
         self.files().any(may_be_writable)
     }
 
-    /// Returns the `root` of a role, given the name of the role or of one of its nodes.
-    fn root_of(&self, on: &str) -> Option<&str> {
-        let role_of_node = on.rsplit_once('-').map(|(role, _index)| role);
-        let (_, role) = self.roles().find(|(name, _)| *name == on || Some(name.as_str()) == role_of_node)?;
-        role.get("root")?.as_str()
+    /// Returns the `image` of a role, given the name of the role or of one of its nodes.
+    fn image_of(&self, on: &str) -> Option<&str> {
+        let role = self.role(on).or_else(|| self.role(on.rsplit_once('-')?.0))?;
+        role.get("image")?.as_str()
     }
 
-    /// The paths on the host that the nodes can read: the originals of their files, and their roots.
+    pub(super) fn images(&self) -> BTreeSet<&str> {
+        self.roles().filter_map(|(_, role)| role.get("image")?.as_str()).collect()
+    }
+
+    /// The originals of the nodes' files on the host.
     pub(super) fn host_paths(&self) -> BTreeSet<&str> {
-        let originals = self.files().filter_map(|entry| entry.get("host")?.as_str());
-        originals.chain(self.roles().filter_map(|(name, _)| self.root_of(name))).collect()
+        self.files().filter_map(|entry| entry.get("host")?.as_str()).collect()
     }
 
     /// The executables of the roles and their versions, and those that steps and requests run. Each is listed once.
+    /// Those in images are left out.
     pub(super) fn executables(&self) -> Vec<Executable> {
         let mut all = Vec::new();
         let mut commands = Vec::new();
         for (name, role) in self.roles() {
             let versions = entries(role.get("versions")).map(|(_, version)| version);
-            for source in [role].into_iter().chain(versions).map(Source::in_table) {
-                match source.command {
-                    // It must be looked up in the root directory, like the commands of steps.
-                    Some(executable) if self.root_of(name).is_some() => {
-                        commands.push(PlacedCommand { executable, on: name });
-                    }
-                    _ => all.extend(source.executable()),
-                }
+            if self.image_of(name).is_none() {
+                all.extend([role].into_iter().chain(versions).map(Source::in_table).filter_map(Source::executable));
             }
             for requests in requests_of(role) {
                 add_commands(requests, name, &mut commands);
@@ -131,12 +128,8 @@ impl Programs {
         if self.files().any(|entry| entry.get("host").is_some() && may_be_writable(entry)) {
             all.push(installed(SHELL));
         }
-        for PlacedCommand { executable, on } in commands {
-            all.push(match self.root_of(on) {
-                Some(root) => Executable::in_root(root, executable),
-                None => installed(executable),
-            });
-        }
+        commands.retain(|command| self.image_of(command.on).is_none());
+        all.extend(commands.iter().map(|command| installed(command.executable)));
 
         let mut names = BTreeSet::new();
         all.retain(|executable| names.insert(executable.name().to_owned()));
@@ -196,7 +189,7 @@ impl Programs {
 
         let has_operations = !role.operations.is_empty();
         executables.all(|executable| self.is_declared(&executable, declared))
-            && role.root.as_deref() == self.root_of(name)
+            && role.image.as_deref() == self.image_of(name)
             && requests.all(|requests| self.are_commands_declared(requests, declared))
             && has_operations == written.get("operations").is_some()
             && role.tests.is_some() == written.get("tests").is_some()
@@ -209,17 +202,21 @@ impl Programs {
         commands.all(|command| self.is_declared(&installed(command.executable()), declared))
     }
 
-    /// Whether an executable is among the declared ones, either as it is or in the root directory of some role.
+    /// Whether an executable is among the declared ones, or may be in an image.
     fn is_declared(&self, executable: &Executable, declared: &[Executable]) -> bool {
-        let mut roots = self.roles().filter_map(|(name, _)| self.root_of(name));
-        declared.contains(executable)
-            || roots.any(|root| declared.contains(&Executable::in_root(root, executable.name())))
+        declared.contains(executable) || self.any_role_has("image")
     }
 
     /// Whether the value that a run uses for a key differs from the declared one.
     fn differs<T: Serialize + DeserializeOwned + Default>(&self, key: &str, used: &T) -> bool {
         Value::try_from(self.read::<T>(key)).ok() != Value::try_from(used).ok()
     }
+}
+
+/// As [`Role::has_program`], for the table of the role `client`.
+pub(super) fn has_program(client: &Value) -> bool {
+    let is_built_in = client.get("operations").map_or(client.get("connect").is_some(), Value::is_table);
+    ["command", "bin"].iter().any(|key| client.get(key).is_some()) || (client.get("image").is_some() && !is_built_in)
 }
 
 /// The entries of a table. There are none if the value is absent, or is not a table.
@@ -239,7 +236,8 @@ fn requests_of(role: &Value) -> impl Iterator<Item = &Value> {
     let own = ["init", "after_start", "dump", "connect"].into_iter().filter_map(|key| role.get(key));
     let handshake = role.get("connect").and_then(|connect| connect.get("handshake"));
     let operations = entries(role.get("operations")).map(|(_, requests)| requests);
-    own.chain(handshake).chain(operations)
+    let health_check = role.get("ready").and_then(|ready| ready.get("check"));
+    own.chain(handshake).chain(health_check).chain(operations)
 }
 
 /// Adds the commands that a request or a list of requests runs. A request without the key `on` runs on `default_on`.

@@ -31,6 +31,7 @@ use seedbed::scenario::Diagnostic;
 use seedbed::system::{ObligationKind, Swarm, skip_trial};
 use seedbed::{Client, Cluster, Date, Manifest, NoArgs, Phase, System};
 
+use crate::image::Image;
 use base::template::CLIENT;
 use clients::history::Printed;
 use clients::{checks, connect, custom, mixed, program, read_all, restart, suite, trial};
@@ -54,6 +55,9 @@ impl Programs {
         for executable in self.executables() {
             m.executable(executable);
         }
+        for image in self.images() {
+            m.executable(Image::new(image));
+        }
         for path in self.host_paths() {
             m.mount(path);
         }
@@ -67,7 +71,7 @@ impl Programs {
         // There is no client if `dst` describes the system without a scenario. It then lists everything.
         let client = self.role(CLIENT);
         let client_has = |key| client.is_none_or(|client| client.get(key).is_some());
-        let has_program = client_has("command") || client_has("bin");
+        let has_program = client.is_none_or(declared::has_program);
         let has_operations = client_has("operations");
         let only_connects = !has_program && !has_operations;
         let is_suite = client.is_some() && client_has("tests");
@@ -117,7 +121,7 @@ impl Programs {
     /// Declares what the scenario has that only this system can count.
     fn declare_obligations(&self, m: &mut Manifest<Self>) {
         const IS_OPTIONAL: bool = false;
-        if self.role(CLIENT).is_some_and(|client| Source::in_table(client).executable().is_some()) {
+        if self.role(CLIENT).is_some_and(declared::has_program) {
             m.obligation(ObligationKind::ClientProgram, CLIENT, "roles.client", IS_OPTIONAL);
         }
         for (kind, name) in [(ObligationKind::Operation, checks::DELETE), (ObligationKind::Watch, checks::WATCH)] {
@@ -143,14 +147,14 @@ impl Programs {
     /// Declares the workload `ready`, and the event of the same name.
     fn declare_setup(&self, m: &mut Manifest<Self>) {
         m.workload("ready", get_ready);
-        let keys_with_setup = ["ready", "init", "after_start", "operations", "tests"];
+        let keys_with_setup = ["ready", "depends_on", "init", "after_start", "operations", "tests"];
         if self.has("setup") || self.has_writable_files() || keys_with_setup.iter().any(|key| self.any_role_has(key)) {
             m.suggest_on(Phase::Setup, "ready", "client-0");
         }
 
-        // Only `ready.line` causes the event. `ready.port` does not.
+        // Only `ready.line` causes the event.
         let mut conditions = self.roles().filter_map(|(_, role)| role.get("ready"));
-        if conditions.any(|ready| ready.get("port").is_none()) {
+        if conditions.any(|ready| ready.is_table() && ready.get("port").or(ready.get("check")).is_none()) {
             m.named_event(&event_name(READY), &[], REQUIRED);
         }
     }
@@ -249,7 +253,7 @@ impl System for Programs {
 
     fn swarm(&self, params: &Params) -> Swarm {
         // A program that chooses its own operations may write the same values again after a restart.
-        let is_driven = |client: &Role| client.executable().is_none() || client.operations.are_calls();
+        let is_driven = |client: &Role| !client.has_program() || client.operations.are_calls();
         let client_restarts = params.roles.get(CLIENT).is_some_and(is_driven);
         // The workload `restart` needs the faults of its episode.
         let has_operations = params.roles.get(CLIENT).is_some_and(|client| !client.operations.is_empty());

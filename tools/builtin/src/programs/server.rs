@@ -9,14 +9,17 @@ use std::future::pending;
 use std::rc::Rc;
 use std::time::Duration;
 
+use seedbed::program::Program;
 use seedbed::sync::mpsc;
 use seedbed::system::{
-    Excuse, has_failed_permanently, has_had_disk_fault, note_excuse, note_hint, quiet_time_left, setup_time_left,
+    Excuse, fail_as_not_ready, has_failed_permanently, has_had_disk_fault, note_excuse, note_hint, quiet_time_left,
+    setup_time_left,
 };
+use seedbed::trace::OutputStream;
 use seedbed::{NodeId, event, history, node, task, time};
 
-use crate::programs::base::search;
 use crate::programs::base::template::{CLIENT, Node};
+use crate::programs::base::{Backoff, search};
 use crate::programs::config::events::{self, READY};
 use crate::programs::config::params::Params;
 use crate::programs::config::role::Ready;
@@ -106,7 +109,12 @@ pub(crate) async fn serve(params: Rc<Params>) {
         time::sleep(SLOW_RESTART).await;
     }
 
+    // As with Docker, a restart waits for nothing.
+    if node::incarnation() == 1 {
+        setup::wait_for_dependencies(&params).await;
+    }
     setup::prepare(&params).await;
+    params.starts.borrow_mut().entry(this).or_default().has_started = true;
     let server = params.program();
     let role = params.this().role.clone();
     let (ready_sender, ready_lines) = mpsc::unbounded_channel();
@@ -114,10 +122,43 @@ pub(crate) async fn serve(params: Rc<Params>) {
         task::spawn(setup::after_starts(params.clone(), ready_lines));
     }
 
-    let watcher = move |line: &str, _| {
+    let watcher = watcher(params.clone(), ready_sender);
+    match &params.roles[&role].ready {
+        Some(Ready::Exit) => return run_job(&params, server, watcher).await,
+        Some(Ready::Check(check)) => _ = task::spawn(setup::check_health(params.clone(), check.clone())),
+        _ => {}
+    }
+    server.serve_watched(watcher).await;
+}
+
+/// Runs a program with `ready = "exit"` unless it has succeeded before, and then leaves the node idle.
+async fn run_job(params: &Params, job: Program, watcher: impl Fn(&str, OutputStream) + Clone + 'static) {
+    let this = params.this();
+    let backoff = Backoff::begin();
+    while !params.starts.borrow()[&this.id].is_ready {
+        let mut child = job.clone().spawn();
+        child.watch(watcher.clone());
+        child.close_stdin();
+        while child.next_line().await.is_some() {}
+        match child.wait().await {
+            0 => params.starts.borrow_mut().entry(this.id).or_default().is_ready = true,
+            _ if params.roles[&this.role].restart_on_exit => backoff.wait().await,
+            code => {
+                fail_as_not_ready(format!("{} exited with code {code}\n  {}", this.name, params.last_output(this)));
+                break;
+            }
+        }
+    }
+    pending().await
+}
+
+/// The function that finds events and the `ready.line` in the output of the running server.
+fn watcher(params: Rc<Params>, ready_sender: mpsc::UnboundedSender<()>) -> impl Fn(&str, OutputStream) + Clone {
+    let Node { id: this, role, .. } = params.this().clone();
+    move |line: &str, _| {
         let is_ready = match &params.roles[&role].ready {
             Some(Ready::Line(pattern)) => search::captures(&pattern.0, line).is_some(),
-            Some(Ready::Port(_)) | None => false,
+            _ => false,
         };
         if is_ready || setup_time_left().is_some() {
             let mut starts = params.starts.borrow_mut();
@@ -133,6 +174,5 @@ pub(crate) async fn serve(params: Rc<Params>) {
             event::observe_named(&events::event_name(READY), toml::Table::new());
         }
         events::observe(&params.events, line);
-    };
-    server.serve_watched(watcher).await;
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use seedbed::host::{CodeMap, RunningThread};
 use seedbed::scenario::Draft;
@@ -28,6 +28,18 @@ pub(crate) fn is_test_failure(_: &FailureKind) -> bool {
 
 pub(crate) fn own_lines_of_test() -> impl FnMut(&str) -> bool {
     |_| true
+}
+
+pub(crate) fn image_named(_: &str) -> Option<&str> {
+    None
+}
+
+pub(crate) fn root_of_image(path: &Path) -> PathBuf {
+    path.to_owned()
+}
+
+pub(crate) fn image_digests<'a>(_: impl Iterator<Item = (&'a String, &'a PathBuf)>) -> BTreeMap<String, String> {
+    BTreeMap::new()
 }
 
 pub(crate) fn code_map(_: &Path) -> io::Result<CodeMap> {

@@ -1,7 +1,10 @@
 //! The interface in a build that runs programs.
 
 use builtin::{OutputPart, OutputParts};
-pub(crate) use builtin::{all as systems, is_test_failure, of as system_of, provide_variables, variables};
+pub(crate) use builtin::{
+    all as systems, image_digests, image_named, is_test_failure, of as system_of, provide_variables, root_of_image,
+    variables,
+};
 pub(crate) use seedbed::program::{code_map, running_thread, stop_debugger};
 
 /// Returns a function that takes the lines of a test's output in their order, and says which are the test's own.

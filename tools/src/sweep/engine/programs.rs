@@ -12,6 +12,7 @@ use seedbed::Report;
 use seedbed::host::Executables;
 
 use crate::base::exit::BadInput;
+use crate::catalog::programs::{image_named, root_of_image};
 use crate::catalog::snapshot::Snapshot;
 use crate::exec::batch::Batch;
 use crate::exec::pool::shard::Shard;
@@ -67,6 +68,9 @@ impl Programs<'_> {
         let mounts = self.scenarios().flat_map(|index| &self.subjects[index].loaded.entry.description.mounts);
         for mount in mounts.collect::<BTreeSet<&PathBuf>>() {
             snapshot.add_mount(mount);
+        }
+        for (_, image) in directory.definition.executables.iter().filter(|(name, _)| image_named(name).is_some()) {
+            snapshot.add_mount(&root_of_image(&image.path));
         }
         snapshot.write()?;
         directory.forget_missed();

@@ -222,3 +222,49 @@ fn an_error_in_the_setup_is_found_without_a_run() {
         assert_has(&error, &[expected, "1 error in 1"]);
     }
 }
+
+/// A further role that runs a shell line.
+fn role(name: &str, line: &str, keys: &str) -> String {
+    format!("[system.roles.{name}]\ncommand = 'sh'\nargs = ['-c', '{line}']\n{keys}\n")
+}
+
+#[test]
+fn servers_start_after_their_dependencies_and_a_job_runs_once() {
+    let scenario = servers("", "sleep 2; echo step 2; : >/up", "ready.check.run = 'test -e /up'")
+        + &role("early", "echo step 1; exec sleep 99", "depends_on.server = 'started'")
+        + &role("job", "sleep 0.1; echo step 3", "ready = 'exit'\ndepends_on.server = 'ready'")
+        + &role("api", "echo step 4; exec sleep 99", "depends_on.job = 'ready'")
+        + "[[fault]]\nat = '10ms'\nfor = '1ms'\ndo.kill = ['api', 'job']\n";
+    let log = log(&scenario, 1);
+    assert_eq!(String::from_iter(log.split("step ").skip(1).map(|rest| &rest[..1])), "122344", "{log}");
+}
+
+#[test]
+fn a_dependency_that_is_never_ready_is_reported_in_place_of_those_that_wait() {
+    let api = role("api", "exec sleep 99", "depends_on.server = 'ready'");
+    let unhealthy = servers("", "true", "ready.check = { run = 'echo sick; false', interval = '4s' }");
+    assert_has(&start_error(&(unhealthy + &api)), &["server-0 has not passed its health check", "sick"]);
+    let failed = servers("", "echo bad schema; exit 3", "ready = 'exit'");
+    assert_has(&start_error(&(failed + &api)), &["exited with code 3", "bad schema"]);
+}
+
+#[test]
+fn dependencies_that_cannot_be_met_are_errors() {
+    for (key, expected) in [
+        ("api = 'started'", "cycle: api -> server -> api"),
+        ("client = 'started'", "expected the role of a server"),
+        ("db = 'ready'", "has no key `ready`"),
+    ] {
+        let others = role("api", "", "depends_on.server = 'started'") + &role("db", "", "");
+        let scenario = servers("", "true", &format!("depends_on.{key}")) + &others;
+        assert_has(&on(&scenario, "replay FILE 1").expect(Exit::BadInput).err, &[expected]);
+    }
+}
+
+#[test]
+fn aliases_and_host_names_resolve_to_all_nodes_of_their_role() {
+    let line = "echo $(uname -n; getent hosts client own | sort); exec sleep 99";
+    let api = role("api", line, "hostname = 'own'\ndepends_on.server = 'started'");
+    let log = log(&(servers("", "true", "aliases = ['Client']") + &api), 1);
+    assert_has(&log, &["own 10.0.0.1 own 10.0.0.2 client 10.0.0.3 client\n"]);
+}

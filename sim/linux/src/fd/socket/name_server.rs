@@ -3,13 +3,15 @@
 //! As with systemd-resolved or Docker, each node has its own on loopback, so no fault of the network affects it. It is
 //! a task of the node, and starts when a program first sends to it.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::task::Poll;
 
 use seedbed_core::api::net::socket::{Family, Protocol, Socket};
-use seedbed_core::api::task;
+use seedbed_core::api::{node, task};
+use seedbed_core::base::NodeId;
 use seedbed_core::base::wait_queue::{Events, IN, OUT};
 use seedbed_core::world;
 
@@ -47,6 +49,18 @@ const POINTER: u16 = 0xC000;
 
 seedbed_core::node_local! {
     static IS_STARTED: Cell<bool> = Cell::new(false);
+}
+
+thread_local! {
+    // The nodes of each alias, which is in lower case. Each run has a thread of its own.
+    static ALIASES: RefCell<BTreeMap<String, BTreeSet<NodeId>>> = RefCell::default();
+}
+
+/// Gives further names to the running node.
+pub(crate) fn add_aliases(names: &[String]) {
+    for name in names {
+        ALIASES.with_borrow_mut(|aliases| aliases.entry(name.to_ascii_lowercase()).or_default().insert(node::this()));
+    }
 }
 
 /// Starts the server of this node, if a program is about to send to it for the first time. If a program has bound that
@@ -170,6 +184,7 @@ fn records(name: &str) -> Vec<(u16, Vec<u8>)> {
     let reversed = name.strip_suffix(".in-addr.arpa").and_then(|octets| octets.parse::<Ipv4Addr>().ok());
     let address = reversed.map(|reversed| Ipv4Addr::from_bits(reversed.to_bits().swap_bytes()));
     let is_name = |known: &str| known.eq_ignore_ascii_case(name);
+    let aliased = ALIASES.with_borrow(|aliases| aliases.get(name).cloned());
 
     let mut records = Vec::new();
     if is_name("localhost") {
@@ -177,7 +192,7 @@ fn records(name: &str) -> Vec<(u16, Vec<u8>)> {
     }
     world::with(|world| {
         for node in &world.nodes {
-            if is_name(&node.name) || is_name(&node.role) {
+            if is_name(&node.name) || aliased.as_ref().map_or(is_name(&node.role), |nodes| nodes.contains(&node.id)) {
                 records.push((A, node.id.ip().octets().to_vec()));
             } else if address == Some(node.id.ip()) {
                 records.push((PTR, encode_name(&node.name)));

@@ -23,7 +23,7 @@ pub(crate) const ACCOUNTS: [(&str, &str); 2] = [("etc/passwd", PASSWD), ("etc/gr
 pub(super) const FILES: &[Generated] = &[
     ("etc/group", |_| GROUP.into()),
     ("etc/host.conf", |_| "multi on\n".into()),
-    ("etc/hostname", |_| format!("{}\n", node::this().name())),
+    ("etc/hostname", |thread| format!("{}\n", thread.process.program().hostname())),
     ("etc/hosts", |_| hosts()),
     ("etc/machine-id", |_| format!("{:032x}\n", node::this().ipv6().to_bits())),
     ("etc/nsswitch.conf", |_| {

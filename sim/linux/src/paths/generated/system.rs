@@ -2,7 +2,6 @@
 
 use std::fmt::Write;
 
-use seedbed_core::api::node;
 use seedbed_core::world;
 
 use super::Generated;
@@ -26,7 +25,7 @@ pub(super) const FILES: &[Generated] = &[
     ("proc/sys/fs/nr_open", |_| "1048576\n".into()),
     ("proc/sys/fs/pipe-max-size", |_| "1048576\n".into()),
     ("proc/sys/kernel/cap_last_cap", |_| format!("{CAP_LAST_CAP}\n")),
-    ("proc/sys/kernel/hostname", |_| format!("{}\n", node::this().name())),
+    ("proc/sys/kernel/hostname", |thread| format!("{}\n", thread.process.program().hostname())),
     ("proc/sys/kernel/osrelease", |_| format!("{RELEASE}\n")),
     ("proc/sys/kernel/pid_max", |_| "4194304\n".into()),
     ("proc/sys/kernel/random/boot_id", |_| boot_id()),

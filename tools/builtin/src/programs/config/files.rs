@@ -89,7 +89,7 @@ impl Entry {
             return Err(Diagnostic::error(format!("expected an absolute path, found `{path}`")));
         }
         if path == "/" && !self.is_writable() {
-            let help = "to take the whole file system from a directory of the host, use `root`";
+            let help = "to take the whole file system from a directory of the host, use `image`";
             return Err(Diagnostic::error("expected a path below `/` for a read-only entry, found `/`").help(help));
         }
         self.contents(scope).map(drop)

@@ -6,11 +6,13 @@
 //! | `request`, `connect` | a step or a request with the patterns for its reply; how the client reaches the servers |
 //! | `operations`, `history` | the requests for each operation of a model; how the history is checked |
 //! | `files` | the initial files of a node |
+//! | `dependencies` | the order in which servers start |
 //! | `suite` | the table `tests` of a client that is a test suite |
 //! | `events`, `folds` | lines that are events; the selectors, invariants and metrics over events |
 //! | `validation` | the errors that involve several keys |
 
 pub(crate) mod connect;
+pub(crate) mod dependencies;
 pub(crate) mod events;
 pub(crate) mod files;
 pub(crate) mod folds;

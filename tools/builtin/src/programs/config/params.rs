@@ -18,6 +18,7 @@ use super::history::CheckSettings;
 use super::operations::Operations;
 use super::request::Requests;
 use super::role::{Role, Version};
+use crate::image::Image;
 use crate::programs::base::template::{self, CLIENT, Node, Scope, Settings, Values};
 
 /// The version that a role's own keys describe.
@@ -86,8 +87,12 @@ pub(crate) struct Params {
 /// How far a server has come during the setup, and what it has printed last.
 #[derive(Clone, Default)]
 pub(crate) struct Start {
-    /// Whether a line has matched `ready.line`.
+    /// Whether its program has been started.
+    pub has_started: bool,
+    /// Whether it has met its key `ready`, unless that is a port.
     pub is_ready: bool,
+    /// Why its health check has last failed.
+    pub failed_check: Option<String>,
     /// Whether the steps of `after_start` have succeeded.
     pub has_run_steps: bool,
     pub last_lines: VecDeque<String>,
@@ -190,7 +195,9 @@ impl Params {
     /// Adds the last output of the first server of each role to the help of an error. A server often knows better than
     /// its client why a request has failed.
     pub(crate) fn with_last_output(&self, error: Diagnostic) -> Diagnostic {
-        let has_printed = |node: &&Node| node.index == 0 && self.starts.borrow().contains_key(&node.id);
+        let has_printed = |node: &&Node| {
+            node.index == 0 && self.starts.borrow().get(&node.id).is_some_and(|start| !start.last_lines.is_empty())
+        };
         let outputs = self.nodes().iter().filter(has_printed).map(|server| self.last_output(server));
         let help = error.help.iter().cloned().chain(outputs).reduce(|all, next| format!("{all}\n{next}"));
         Diagnostic { help, ..error }
@@ -208,28 +215,41 @@ impl Params {
         !is_skipped
     }
 
-    /// Gives a program the root directory, variables and read-only files of a node's role. Without a root directory,
-    /// the software of all roles is installed on each node.
+    /// Gives a program the image, user, names, variables and files of a node's role. Without an image, the software of
+    /// all roles is installed on each node.
     pub(crate) fn equip(&self, mut program: Program, node: &Node) -> Program {
         let role = &self.roles[&node.role];
         let values = Values::new();
         let scope = self.scope(node, &values);
 
+        if let Some(image) = &role.image {
+            program = Image::new(image).open().equip(program);
+        }
+        if let Some(user) = &role.user {
+            program = program.user(user);
+        }
+        if let Some(path) = &role.working_dir {
+            program = program.current_dir(path);
+        }
+        if let Some(name) = &role.hostname {
+            program = program.hostname(name);
+        }
+        for name in &role.aliases {
+            program = program.alias(name);
+        }
         for (name, value) in &role.env {
             program = program.env(name, value.fill(scope));
         }
-        for (path, entry) in role.files.iter().filter(|(_, entry)| !entry.is_writable()) {
+        for (path, entry) in role.files.iter().filter(|(_, entry)| !role.writes(entry)) {
             program = match entry.contents(scope).expect("it is validated") {
                 Contents::File(bytes) => program.file(path, bytes),
+                Contents::Host(original) if entry.is_writable() => program.bind(original, path),
                 Contents::Host(original) => program.mount(original, path),
-                Contents::Directory => unreachable!("an empty directory is writable"),
+                Contents::Directory => program.volume(path),
             };
         }
-        if let Some(root) = &role.root {
-            program = program.root(root);
-        }
         let own_role_first = [role].into_iter().chain(self.roles.values());
-        for executable in own_role_first.filter(|role| role.root.is_none()).filter_map(Role::executable) {
+        for executable in own_role_first.filter(|role| role.image.is_none()).filter_map(Role::executable) {
             program = program.install(executable.name());
         }
         program
@@ -241,12 +261,15 @@ impl Params {
         let role = &self.roles[&this.role];
         let version = role.versions.get(&self.version);
         let executable = version.and_then(Version::executable).or(role.executable());
-        let executable = executable.expect("only a built-in client has no executable");
         let args = version.and_then(|version| version.args.as_ref()).unwrap_or(&role.args);
         let values = Values::new();
         let args = args.iter().map(|arg| arg.fill(self.scope(this, &values)));
+        let program = match executable {
+            Some(executable) => Program::new(executable.name()).args(args),
+            None => Image::new(role.image.as_ref().expect("the role has a program")).open().program(args.collect()),
+        };
 
-        let mut program = self.equip(Program::new(executable.name()).args(args).terminal(true), this);
+        let mut program = self.equip(program.terminal(true), this);
         for (cause, text) in &role.exit_causes {
             program = program.exit_cause(cause, text);
         }

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use check::jepsen::Model;
 use schemars::JsonSchema;
+use seedbed::Time;
 use seedbed::program::Executable;
 use seedbed::scenario::Diagnostic;
 use serde::{Deserialize, Serialize};
 
 use super::connect::Connect;
+use super::dependencies::Condition;
 use super::events::Pattern;
 use super::files::Entry;
 use super::history::CheckSettings;
@@ -17,6 +19,7 @@ use super::request::Requests;
 use super::suite::Suite;
 use super::{first_set, no_effect};
 use crate::programs::base::template::Template;
+use crate::programs::wire::Command;
 
 /// A role: a set of nodes that run the same program.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
@@ -31,10 +34,24 @@ pub(crate) struct Role {
     /// A binary of a Cargo workspace, as an alternative to `command`: `"NAME"` in the working directory, or
     /// `"DIRECTORY/NAME"`. `dst` builds it with instrumented atomics, so that threads can also be preempted at locks.
     bin: Option<String>,
-    /// A directory on the host from which the role's nodes take their whole root file system, such as an exported
-    /// container image. The node's disk is the writable layer above it. All commands on these nodes are looked up
-    /// there.
-    pub root: Option<String>,
+    /// The container image that lies below the disk of each node, and in which all commands on the node are looked up.
+    /// A value that begins with `.` or `/` is the path of an OCI layout, an archive or a plain root directory. Any
+    /// other is a reference for Docker, Podman or Skopeo. `command` replaces the image's entry point and its command,
+    /// and `args` replaces only its command.
+    pub image: Option<String>,
+    /// The user of the program and of all commands on its node, as `USER` or `USER:GROUP`, by name or number. The
+    /// default is that of the image.
+    pub user: Option<String>,
+    /// The working directory on the node. The default is that of the image, or else `/`.
+    pub working_dir: Option<String>,
+    /// The host name that programs see, which is also an alias. The default is the name of the node.
+    pub hostname: Option<String>,
+    /// Further names that resolve to those nodes of the role that have started a program.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub aliases: Vec<String>,
+    /// The roles for which a server waits before its first start.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub depends_on: BTreeMap<String, Condition>,
     /// The program's command-line arguments.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub args: Vec<Template>,
@@ -116,6 +133,28 @@ pub(crate) enum Ready {
     Line(Pattern),
     /// The server is ready when it accepts connections on this TCP port.
     Port(u16),
+    /// The server is ready when a command on its node exits with code 0.
+    Check(HealthCheck),
+    /// The program is a job, such as a migration. It is ready when it has exited with code 0, and does not run again.
+    Exit,
+}
+
+/// A command that is repeated until it first succeeds.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct HealthCheck {
+    /// The command. The default is the `HEALTHCHECK` of the image.
+    pub run: Option<Command>,
+    /// The pause before each attempt.
+    pub interval: Time,
+    /// The time after which an attempt is killed.
+    pub timeout: Time,
+}
+
+impl Default for HealthCheck {
+    fn default() -> HealthCheck {
+        HealthCheck { run: None, interval: Time::from_secs(1), timeout: Time::from_secs(30) }
+    }
 }
 
 /// Another release of a role's program. All other keys of the role still apply.
@@ -196,8 +235,23 @@ impl Role {
         self.source().executable()
     }
 
+    pub(crate) fn has_program(&self) -> bool {
+        self.executable().is_some() || (self.image.is_some() && !self.is_built_in_client())
+    }
+
+    /// Whether the role sends requests or only connects. Its image then provides only the commands that it runs.
+    fn is_built_in_client(&self) -> bool {
+        !self.operations.are_calls() && (self.connect.is_some() || !self.operations.is_empty())
+    }
+
+    /// Whether an entry of `files` is written to the disk before the first start. In an image, directories and the
+    /// host's files lie below the disk instead, as the image does.
+    pub(crate) fn writes(&self, entry: &Entry) -> bool {
+        entry.is_writable() && !(self.image.is_some() && matches!(entry, Entry::Host { .. } | Entry::Directory {}))
+    }
+
     pub(crate) fn has_writable_files(&self) -> bool {
-        self.files.values().any(Entry::is_writable)
+        self.files.values().any(|entry| self.writes(entry))
     }
 
     /// Whether its nodes write files or run steps before their first start.
@@ -212,12 +266,16 @@ impl Role {
             return Err(no_effect(key, why).key(format!("{table}.{key}")));
         }
         let is_built = self.bin.is_some() || self.versions.values().any(|version| version.bin.is_some());
-        if is_built && self.root.is_some() {
-            return Err(no_effect("root", "it needs `command` in place of `bin`").key(format!("{table}.root")));
+        if is_built && self.image.is_some() {
+            return Err(no_effect("image", "it needs `command` in place of `bin`").key(format!("{table}.image")));
+        }
+        if let Some(name) = self.hostname.as_ref().filter(|name| name.len() > 64) {
+            let title = format!("expected a host name of at most 64 bytes, found {}", name.len());
+            return Err(Diagnostic::error(title).key(format!("{table}.hostname")));
         }
 
         let has_port = self.connect.as_ref().is_some_and(|connect| connect.port.is_some());
-        if self.executable().is_none() && self.operations.is_empty() && !has_port {
+        if !self.has_program() && self.operations.is_empty() && !has_port {
             let expected =
                 if is_client { "`operations`, `connect.port`, `command` or `bin`" } else { "`command` or `bin`" };
             return Err(Diagnostic::error(format!("expected {expected}, found none")).key(format!("{table}.")));
@@ -231,7 +289,7 @@ impl Role {
 
     /// The first key that would have no effect, and why.
     fn unused_key(&self, is_client: bool) -> Option<(&'static str, &'static str)> {
-        let has_program = self.executable().is_some();
+        let has_program = self.has_program();
         let has_operations = !self.operations.is_empty();
         let model = self.history.as_ref().and_then(CheckSettings::model);
 
@@ -309,6 +367,7 @@ impl Role {
         first_set([
             ("exit_causes", !self.exit_causes.is_empty()),
             ("ready", self.ready.is_some()),
+            ("depends_on", !self.depends_on.is_empty()),
             ("restart_on_exit", self.restart_on_exit),
             ("versions", !self.versions.is_empty()),
             ("init", !self.init.is_empty()),

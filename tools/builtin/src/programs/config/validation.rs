@@ -8,6 +8,7 @@ use super::folds::{Metrics, Use};
 use super::operations::COMMAND;
 use super::params::{BASE, Params};
 use super::request::{Place, Request, Requests};
+use super::role::{HealthCheck, Ready};
 use super::{first_set, no_effect};
 use crate::programs::base::template::{self, CLIENT, Node, Scope, Settings, Template, Values};
 
@@ -17,6 +18,7 @@ impl Params {
         self.check_names()?;
         // The later checks rely on the role `client` being there.
         self.check_roles()?;
+        self.start_order()?;
         self.check_version()?;
         self.check_settings()?;
         self.check_history()?;
@@ -139,6 +141,10 @@ impl Params {
             check(&format!("env.{name}"), value)?;
         }
 
+        if let Some(Ready::Check(HealthCheck { run: Some(command), .. })) = &role.ready {
+            command.validate(scope).map_err(|error| error.key(format!("{table}.ready.check.run")))?;
+        }
+
         // A path may have dots, so it cannot be a part of an error's key.
         for (path, entry) in &role.files {
             entry.validate(path, scope).map_err(|error| error.key(format!("{table}.files")))?;
@@ -195,8 +201,16 @@ impl Params {
             return unused("connect.leader_only", "it needs `operations`");
         }
 
-        let runs_nothing = client.executable().is_none() && self.steps().next().is_none();
-        let key_of_programs = first_set([("env", !client.env.is_empty()), ("files", !client.files.is_empty())]);
+        let runs_nothing = !client.has_program() && self.steps().next().is_none();
+        let key_of_programs = first_set([
+            ("env", !client.env.is_empty()),
+            ("files", !client.files.is_empty()),
+            ("image", client.image.is_some()),
+            ("user", client.user.is_some()),
+            ("working_dir", client.working_dir.is_some()),
+            ("hostname", client.hostname.is_some()),
+            ("aliases", !client.aliases.is_empty()),
+        ]);
         if runs_nothing && let Some(key) = key_of_programs {
             return unused(key, "a client that only connects runs no program");
         }

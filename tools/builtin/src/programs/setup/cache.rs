@@ -64,7 +64,7 @@ impl Recipe {
         let role = &params.roles[&node.role];
         let values = Values::new();
         let scope = params.scope(node, &values);
-        let writable = role.files.iter().filter(|(_, entry)| entry.is_writable());
+        let writable = role.files.iter().filter(|(_, entry)| role.writes(entry));
         let files = writable.map(|(path, it)| (path.clone(), it.contents(scope).expect("it is validated")));
         let commands = role.init.iter().take_while(|step| step.cached).filter_map(|step| {
             let program = params.equip(step.run.as_ref()?.program(scope), node);

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `disk`, `init` | what happens on a server before its first start |
 //! | `cache` | the disks that the cached steps of `init` leave |
-//! | `ready` | the wait for the servers |
+//! | `ready` | the wait for the servers, and their health checks |
 //! | `steps` | the steps of `init`, of `after_start`, of `setup` and of actions |
 
 mod cache;
@@ -34,6 +34,7 @@ use crate::programs::wire::Problem;
 use crate::programs::wire::program::{CLOSE, Call};
 pub(super) use cache::hold_images;
 pub(super) use init::prepare;
+pub(super) use ready::{check_health, wait_for_dependencies};
 use steps::{Failed, Steps};
 
 /// A wait during the setup ends this long before the limit of the phase, so that it can report its own error.

@@ -1,26 +1,35 @@
 //! Waits during the setup until all servers are ready, and explains what a server lacks if it never is.
 
+use std::rc::Rc;
 use std::time::Duration;
 
-use seedbed::system::fail_as_not_ready;
+use seedbed::scenario::Diagnostic;
+use seedbed::system::{fail_as_not_ready, refuse};
 use seedbed::time;
 
 use super::{MORE_TIME, init};
-use crate::programs::base::template::{CLIENT, Node};
+use crate::image::Image;
+use crate::programs::base::template::{Node, Values};
+use crate::programs::config::dependencies::Condition;
 use crate::programs::config::params::{Params, Start};
-use crate::programs::config::role::Ready;
+use crate::programs::config::role::{HealthCheck, Ready};
+use crate::programs::wire::execute;
 use crate::programs::wire::stream::get_accepted;
+
+const POLL: Duration = Duration::from_millis(10);
 
 /// Waits until each server has been prepared, and is ready if its role says what that means. If one is not, the run
 /// fails and the result is `false`.
 pub(super) async fn wait(params: &Params) -> bool {
     let deadline = super::deadline();
-    for node in params.nodes().iter().filter(|node| node.role != CLIENT) {
+    // In this order, the first server that is not ready is a cause, and not one that waits for it.
+    let roles = params.start_order().expect("the dependencies have been validated");
+    for node in roles.into_iter().flat_map(|role| params.named(role)) {
         let mut last_reason = "has not started".to_owned();
         let wait = async {
             while let Err(why) = check(params, node).await {
                 last_reason = why;
-                time::sleep(Duration::from_millis(10)).await;
+                time::sleep(POLL).await;
             }
         };
         if time::timeout_at(deadline, wait).await.is_err() {
@@ -32,6 +41,40 @@ pub(super) async fn wait(params: &Params) -> bool {
     true
 }
 
+/// Waits until the running server's `depends_on` is met.
+pub(crate) async fn wait_for_dependencies(params: &Params) {
+    for (role, condition) in &params.roles[&params.this().role].depends_on {
+        for node in params.named(role) {
+            let is_met = async || match condition {
+                Condition::Started => params.starts.borrow().get(&node.id).is_some_and(|start| start.has_started),
+                Condition::Ready => check(params, node).await.is_ok(),
+            };
+            while !is_met().await {
+                time::sleep(POLL).await;
+            }
+        }
+    }
+}
+
+/// Repeats the health check of the running server until it succeeds.
+pub(crate) async fn check_health(params: Rc<Params>, HealthCheck { run, interval, timeout }: HealthCheck) {
+    let this = params.this();
+    let of_image = || Some(Image::new(params.roles[&this.role].image.as_ref()?).open().health_check()?.allow_crashes());
+    let Some(program) = run.map(|run| run.program(params.scope(this, &Values::new()))).or_else(of_image) else {
+        let error = Diagnostic::error("expected `run` or an image with a health check, found neither");
+        return refuse(error.key(format!("roles.{}.ready.check", this.role)));
+    };
+    let program = params.equip(program, this);
+    while !params.starts.borrow()[&this.id].is_ready {
+        time::sleep(interval.duration().max(POLL)).await;
+        let result = execute(program.clone(), timeout.duration()).await.judge();
+        let mut starts = params.starts.borrow_mut();
+        let start = starts.entry(this.id).or_default();
+        start.is_ready = result.is_ok();
+        start.failed_check = result.err().map(|problem| problem.to_string());
+    }
+}
+
 /// Checks once whether a server is ready. An error says why not, as a predicate that follows the name of the node.
 async fn check(params: &Params, node: &Node) -> Result<(), String> {
     let role = &params.roles[&node.role];
@@ -39,7 +82,15 @@ async fn check(params: &Params, node: &Node) -> Result<(), String> {
         return Err("is still preparing its disk".to_owned());
     }
     let has = |flag: fn(&Start) -> bool| params.starts.borrow().get(&node.id).is_some_and(flag);
+    if !role.depends_on.is_empty() && !has(|start| start.has_started) {
+        return Err("is still waiting for its dependencies".to_owned());
+    }
     match &role.ready {
+        Some(Ready::Exit) if !has(|start| start.is_ready) => return Err("has not exited with code 0".to_owned()),
+        Some(Ready::Check(_)) if !has(|start| start.is_ready) => {
+            let why = params.starts.borrow().get(&node.id).and_then(|start| start.failed_check.clone());
+            return Err(format!("has not passed its health check: {}", why.as_deref().unwrap_or("none has ended")));
+        }
         Some(Ready::Line(pattern)) if !has(|start| start.is_ready) => {
             return Err(format!("has printed no line that matches `{}`", pattern.0));
         }
