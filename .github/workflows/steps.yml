@@ -49,6 +49,7 @@ jobs:
           - programs_mysql
           - programs_galera
           - programs_dotnet
+          - programs_compose
           - programs_root
           - programs_runtimes
           - programs_published

@@ -1,5 +1,6 @@
 //! `dst new`: creates a scenario, a copy of a preset, a crate with a native system, or workflows for GitHub Actions.
 
+mod compose;
 mod presets;
 mod programs;
 mod scenario;
@@ -11,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
-use seedbed::scenario::suggest;
+use seedbed::scenario::{Part, suggest};
 
 use self::system::Harness;
 use crate::base::exit::{BadInput, Exit};
@@ -90,8 +91,8 @@ pub(crate) struct NewScenarioArgs {
 fn system_help() -> String {
     let presets = presets().names().collect::<Vec<_>>().join(", ");
     format!(
-        "A preset for an installed server ({presets}), `programs` for any other server, or a native system that `cargo \
-         dst list` shows"
+        "A preset for an installed server ({presets}), `programs` for any other server, a Compose file, or a native \
+         system that `cargo dst list` shows"
     )
 }
 
@@ -138,16 +139,17 @@ fn write_scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Con
     let entry = registry.get(&args.system);
     // A system takes precedence over a preset of the same name.
     let is_preset = entry.is_none() && presets().names().any(|name| name == args.system);
+    let is_import = compose::is_compose_file(&args.system);
     if entry.is_none() && args.system == "maelstrom" {
         let help = "`cargo dst maelstrom --output FILE` generates a scenario from Maelstrom's options";
         return Err(BadInput::error("the system `maelstrom` has no scenario template", help));
-    } else if entry.is_none() && !is_preset && args.system != programs::SYSTEM {
+    } else if entry.is_none() && !is_preset && !is_import && args.system != programs::SYSTEM {
         let known = registry.names().chain([programs::SYSTEM]).chain(presets().names().map(|name| name as &str));
         let help =
             help_for_omitted(&args.system).unwrap_or_else(|| suggest(&args.system, "systems and presets", known));
         return Err(BadInput::error(format!("unknown system `{}`", args.system), help));
-    } else if is_preset && args.no_swarm {
-        return Err(BadInput::error("a preset already defines its faults", "remove --no-swarm"));
+    } else if (is_preset || is_import) && args.no_swarm {
+        return Err(BadInput::error("a preset or an import already defines its faults", "remove --no-swarm"));
     } else if args.system != programs::SYSTEM && !args.server.command.is_empty() {
         return Err(BadInput::error(
             format!("`{}` does not take a command", args.system),
@@ -162,12 +164,17 @@ fn write_scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Con
         return Err(BadInput::error(format!("{:?} is not a valid scenario name", args.name), help));
     }
 
-    let file = scenarios::of(&args.system, name);
+    let file = scenarios::of(if is_import { programs::SYSTEM } else { &args.system }, name);
     let path = file.display().to_string();
     let text = match entry {
         Some(entry) if args.no_swarm => scenario::crashes(entry)?.to_string(),
         Some(entry) => scenario::swarm(entry)?.to_string(),
         None if is_preset => presets::scenario(&args.system)?,
+        None if is_import => {
+            let scenario = compose::scenario(args.system.as_ref())?;
+            scenario.comments[&Part::System].lines().for_each(|line| console.say(&format!("{line}\n")));
+            scenario.to_string()
+        }
         None => programs::for_command(&args.server)?.to_string(),
     };
     output::prepare_directory(files::directory(&file))?;

@@ -8,6 +8,8 @@ mod clusters;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod code_coverage;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod compose;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod concurrency;
 mod deaths;
 mod determinism;
@@ -16,6 +18,8 @@ mod endings;
 mod forks;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod host;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod images;
 mod interruption;
 mod kept;
 mod limits;

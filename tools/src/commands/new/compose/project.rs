@@ -1,0 +1,208 @@
+//! The output of `docker compose config --format json`, in which files are merged, variables are replaced, and each key
+//! has its long form. The fields named `other` collect the keys that are not converted.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Result;
+use regex_lite::Regex;
+use serde::Deserialize;
+
+use crate::base::exit::BadInput;
+
+pub(super) type Other = BTreeMap<String, serde_json::Value>;
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Project {
+    pub name: String,
+    pub services: BTreeMap<String, Service>,
+    pub networks: BTreeMap<String, Other>,
+    pub volumes: BTreeMap<String, Other>,
+    pub secrets: BTreeMap<String, Contents>,
+    pub configs: BTreeMap<String, Contents>,
+    #[serde(flatten)]
+    pub other: Other,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Service {
+    pub image: Option<String>,
+    pub build: Option<Other>,
+    pub entrypoint: Option<Vec<String>>,
+    pub command: Option<Vec<String>>,
+    pub environment: BTreeMap<String, Option<String>>,
+    pub user: Option<String>,
+    pub working_dir: Option<String>,
+    pub volumes: Vec<Mount>,
+    pub tmpfs: Vec<String>,
+    pub secrets: Vec<Grant>,
+    pub configs: Vec<Grant>,
+    pub depends_on: BTreeMap<String, Dependency>,
+    pub healthcheck: Option<Healthcheck>,
+    pub hostname: Option<String>,
+    pub container_name: Option<String>,
+    pub networks: BTreeMap<String, Option<Attachment>>,
+    pub links: Vec<String>,
+    pub ports: Vec<Port>,
+    pub restart: Option<String>,
+    pub scale: Option<u32>,
+    pub deploy: Deploy,
+    pub profiles: Vec<String>,
+    #[serde(flatten)]
+    pub other: Other,
+}
+
+impl Service {
+    pub(super) fn replicas(&self) -> u32 {
+        self.scale.or(self.deploy.replicas).unwrap_or(1)
+    }
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Mount {
+    #[serde(rename = "type")]
+    pub kind: String,
+    pub source: Option<String>,
+    pub target: String,
+    pub read_only: bool,
+    #[serde(flatten)]
+    pub other: Other,
+}
+
+/// A secret or a configuration file.
+#[derive(Deserialize)]
+pub(super) struct Contents {
+    pub file: Option<PathBuf>,
+    pub content: Option<String>,
+}
+
+/// A service's use of such a file.
+#[derive(Deserialize)]
+pub(super) struct Grant {
+    pub source: String,
+    pub target: Option<String>,
+    #[serde(flatten)]
+    pub other: Other,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Dependency {
+    pub condition: Condition,
+    pub required: Option<bool>,
+    #[serde(flatten)]
+    pub other: Other,
+}
+
+#[derive(Clone, Copy, PartialEq, Deserialize)]
+pub(super) enum Condition {
+    #[serde(rename = "service_started")]
+    Started,
+    #[serde(rename = "service_healthy")]
+    Healthy,
+    #[serde(rename = "service_completed_successfully")]
+    Completed,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Healthcheck {
+    pub test: Vec<String>,
+    pub disable: bool,
+    pub interval: Option<String>,
+    pub timeout: Option<String>,
+    pub start_period: Option<String>,
+    pub start_interval: Option<String>,
+    #[serde(flatten)]
+    pub other: Other,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Attachment {
+    #[serde(default)]
+    pub aliases: Vec<String>,
+    #[serde(flatten)]
+    pub other: Other,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Port {
+    pub target: u16,
+    pub protocol: String,
+}
+
+#[derive(Default, Deserialize)]
+pub(super) struct Deploy {
+    pub replicas: Option<u32>,
+    pub restart_policy: Option<RestartPolicy>,
+    #[serde(flatten)]
+    pub other: Other,
+}
+
+#[derive(Deserialize)]
+pub(super) struct RestartPolicy {
+    pub condition: Option<String>,
+    #[serde(flatten)]
+    pub other: Other,
+}
+
+impl Project {
+    /// Reads a Compose file, or a JSON file that Compose has printed.
+    pub(super) fn read(file: &Path) -> Result<Project> {
+        let shown = file.display();
+        let text = fs::read_to_string(file)
+            .map_err(|error| BadInput::error(format!("cannot read `{shown}`: {error}"), "correct the path"))?;
+        let json = if file.extension().is_some_and(|it| it == "json") { text } else { normalize(file)? };
+        // Compose doubles each `$`, so that it could read its own output.
+        serde_json::from_str(&json.replace("$$", "$")).map_err(|error| {
+            let help = "expected the output of `docker compose config --format json`, from version 2 or later";
+            BadInput::error(format!("cannot import `{shown}`: {error}"), help)
+        })
+    }
+}
+
+/// Runs Compose on a file and its override file, with all profiles.
+fn normalize(file: &Path) -> Result<String> {
+    let mut compose = compose()?;
+    compose.arg("--file").arg(file);
+    if let Some(path) =
+        ["override.yaml", "override.yml"].map(|it| file.with_extension(it)).iter().find(|it| it.exists())
+    {
+        compose.arg("--file").arg(path);
+    }
+    let output = compose.args(["--profile", "*", "config", "--format", "json"]).output()?;
+    let messages = String::from_utf8_lossy(&output.stderr);
+
+    // Compose only warns, and takes an empty string.
+    let warning = Regex::new(r#"(\w+)\\?" variable is not set"#).expect("the pattern is valid");
+    let mut unset = Vec::from_iter(warning.captures_iter(&messages).map(|found| found[1].to_owned()));
+    unset.sort_unstable();
+    unset.dedup();
+    if !unset.is_empty() {
+        let title = format!("`{}` uses variables that are not set: {}", file.display(), unset.join(", "));
+        return Err(BadInput::error(title, "set them in the environment or in `.env`, if only to an empty value"));
+    }
+    if !output.status.success() {
+        let errors = Vec::from_iter(messages.trim().lines().filter(|line| !line.contains("level=warning")));
+        let title = format!("Compose rejects `{}`: {}", file.display(), errors.join("\n"));
+        return Err(BadInput::error(title, "correct this, so that `docker compose config` accepts the file"));
+    }
+    Ok(String::from_utf8(output.stdout)?)
+}
+
+/// The command of Compose, which is either a plugin of Docker or an executable of its own.
+fn compose() -> Result<Command> {
+    for (executable, args) in [("docker", &["compose"][..]), ("docker-compose", &[])] {
+        if Command::new(executable).args(args).arg("version").output().is_ok_and(|output| output.status.success()) {
+            let mut command = Command::new(executable);
+            command.args(args);
+            return Ok(command);
+        }
+    }
+    let help = "install Docker Compose, for example the package docker-compose of conda-forge; it needs no daemon";
+    Err(BadInput::error("expected `docker compose` or `docker-compose`, found neither", help))
+}

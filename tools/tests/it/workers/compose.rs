@@ -1,0 +1,134 @@
+//! The import of Compose files.
+
+use std::fs;
+
+use serde_json::json;
+use toml::{Table, toml};
+
+use super::images::Project;
+use crate::dst::assert_has;
+
+const SCENARIO: &str = "scenarios/programs/app.toml";
+
+/// Returns the text of the scenario, which must be valid, and its roles.
+fn import(project: &Project, file: &str) -> (String, Table) {
+    project.dst(&format!("new scenario {file} app")).expect(0);
+    project.dst("check scenarios --deny-warnings").expect(0);
+    let text = fs::read_to_string(project.path(SCENARIO)).unwrap();
+    let roles = text.parse::<Table>().unwrap()["system"]["roles"].as_table().unwrap().clone();
+    (text, roles)
+}
+
+#[test]
+fn an_imported_service_gets_its_command_unchanged_and_waits_for_the_health_check_of_an_image() {
+    let project = Project::new();
+    let check = json!({ "Test": ["CMD-SHELL", "echo checked >&2"] });
+    project.image(json!({ "Entrypoint": ["sh", "-c"], "Healthcheck": check }), &[]);
+    project.write("sleep", fs::read("/bin/sleep").unwrap());
+    let sleep = json!({ "type": "bind", "source": project.path("sleep"), "target": "/sleep", "read_only": true });
+    let services = json!({
+        "db": { "image": "./layout", "command": ["exec /sleep 999"], "volumes": [sleep], "mem_limit": "1" },
+        "client": {
+            "image": "./layout",
+            "command": ["echo $${a} {name} {{x}} $${B}; exit 3"],
+            "environment": { "a": "{ip}", "B": "$$$$" },
+            "depends_on": { "db": { "condition": "service_healthy" } },
+        },
+    });
+    project.write("c.json", json!({ "services": services }).to_string());
+    assert_has(&import(&project, "c.json").0, &["#     services.db.mem_limit", "placeholder", "seeds_per_setup"]);
+    let log = project.dst(&format!("replay {SCENARIO} 1 --kind log")).out;
+    assert_has(log.split_once("checked").expect(&log).1, &["{ip} {name} {{x}} $$"]);
+}
+
+#[test]
+fn each_key_that_cannot_be_honoured_is_named_and_nothing_is_written() {
+    let project = Project::new();
+    let services = json!({
+        "a": { "scale": 2, "volumes": [{ "type": "volume", "source": "v", "target": "/data" }] },
+        "b": { "network_mode": "host", "future": 1, "networks": { "default": { "ipv4_address": "10.1.1.1" } } },
+    });
+    project.write("c.json", json!({ "services": services }).to_string());
+    let keys = ["a.volumes (/data)", "cannot share", "b.network_mode", "b.future", "b.networks.ipv4_address"];
+    assert_has(&project.error("new scenario c.json app"), &keys);
+    assert!(!project.path("scenarios").exists());
+}
+
+const APPLICATION: &str = r#"
+services:
+  db:
+    image: ./layout
+    hostname: primary
+    networks: { default: { aliases: [store] } }
+    volumes: ["data:/data", "./api.env:/settings:ro"]
+    healthcheck: { test: "test -e $$HOME", interval: 1500ms }
+  migrate:
+    image: ./layout
+    entrypoint: sh -c
+    command: ["true"]
+    depends_on: { db: { condition: service_healthy } }
+  api:
+    build: .
+    image: ./layout
+    env_file: api.env
+    restart: always
+    deploy: { replicas: 2 }
+    links: ["db:sql"]
+    depends_on: { migrate: { condition: service_completed_successfully } }
+  tests: { image: ./layout, profiles: [test], working_dir: /app, command: pytest --junitxml out.xml }
+  debug: { image: other, profiles: [debug], privileged: true }
+volumes: { data: {} }
+"#;
+
+#[test]
+#[ignore = "needs Docker Compose: .ci/run programs_compose"]
+fn each_service_becomes_a_role() {
+    let project = Project::new();
+    project.image(json!({}), &[]);
+    project.write("compose.yaml", APPLICATION);
+    project.write("compose.override.yaml", "services: { api: { user: app } }");
+    project.write("api.env", "A=1");
+    let expected = toml! {
+        [db]
+        image = "./layout"
+        hostname = "primary"
+        aliases = ["sql", "store"]
+        files = { "/data" = {}, "/settings" = { host = "api.env" } }
+        ready.check = { run = "test -e $HOME", interval = "1.5s" }
+        [migrate]
+        image = "./layout"
+        command = "sh"
+        args = ["-c", "true"]
+        depends_on.db = "ready"
+        ready = "exit"
+        [api]
+        image = "./layout"
+        env.A = "1"
+        user = "app"
+        restart_on_exit = true
+        count = 2
+        depends_on = { db = "started", migrate = "ready" }
+        [client]
+        image = "./layout"
+        aliases = ["tests"]
+        working_dir = "/app"
+        args = ["pytest", "--junitxml", "out.xml"]
+        tests.report = "/app/out.xml"
+    };
+    let (text, roles) = import(&project, "compose.yaml");
+    assert_eq!(roles, expected, "{text}");
+    assert_has(&text, &["application = [\"api\"]", "#     services.debug"]);
+}
+
+#[test]
+#[ignore = "needs Docker Compose: .ci/run programs_compose"]
+fn an_unset_variable_and_a_cycle_are_errors() {
+    let project = Project::new();
+    for (services, expected) in [
+        ("a: { image: 'a:${NO_SUCH_TAG}' }", "not set: NO_SUCH_TAG"),
+        ("a: { image: a, depends_on: [b] }, b: { image: b, depends_on: [a] }", "cycle"),
+    ] {
+        project.write("compose.yaml", format!("services: {{ {services} }}"));
+        assert_has(&project.error("new scenario compose.yaml app"), &[expected]);
+    }
+}
