@@ -247,7 +247,9 @@ fn switch_node(world: &mut World, id: u32, fault: &Resolved, node: NodeId, on: b
         Fault::Preempt(_) => return Vec::from_iter(world.preemptions.forced.end(node, id)),
         Fault::SlowCpu { poll, .. } => world.kernel.slow_down(node, id, on.then(|| poll.nanos())),
         Fault::Clock { offset, drift_ppm, .. } => world.skew_clock(node, sign * offset.nanos(), sign * drift_ppm),
-        Fault::Disk { set, .. } => return world.disk_of(node).patch(now, id, on.then_some(**set)),
+        Fault::Disk { set, files, .. } => {
+            return world.disk_of(node).patch(now, id, on.then_some(**set), files.clone());
+        }
         Fault::DiskStall(_) if on => world.disk_of(node).device.stalls += 1,
         Fault::DiskStall(_) => return world.disk_of(node).device.unstall(),
         Fault::AbortJournal(_) if on => world.disk_of(node).device.aborts += 1,

@@ -94,9 +94,10 @@ impl<N> Fault<N> {
             Fault::Message(fault) => format!("{} the message", fault.name()),
             Fault::Failpoints(points) => format!("{name} {points}"),
             Fault::SlowCpu { nodes, poll } => format!("{name} {} {poll} a poll", list(nodes)),
-            Fault::Disk { nodes, set } => {
+            Fault::Disk { nodes, files, set } => {
                 let set = toml::Value::try_from(set).map(|value| value.to_string()).unwrap_or_default();
-                format!("{name} {} {set}", list(nodes))
+                let files = files.as_ref().map(|files| format!(" on {files}")).unwrap_or_default();
+                format!("{name} {} {set}{files}", list(nodes))
             }
             Fault::DiskFull { nodes, free } => format!("{name} {}, {free} free", list(nodes)),
             Fault::BitRot { nodes, sectors, files } | Fault::BadSectors { nodes, sectors, files } => {

@@ -129,6 +129,10 @@ pub enum Fault<N> {
     Disk {
         /// The affected nodes.
         nodes: N,
+        /// A pattern for the affected files, in which `*` matches any characters. By default, the whole disk is
+        /// affected.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        files: Option<String>,
         /// The settings to override.
         set: Box<DiskPatch>,
     },
@@ -359,7 +363,7 @@ impl<N> Fault<N> {
             Fault::Link { from, to, set } => Fault::Link { from: rename(from), to: rename(to), set },
             Fault::Clock { nodes, offset, drift_ppm } => Fault::Clock { nodes: rename(nodes), offset, drift_ppm },
             Fault::SlowCpu { nodes, poll } => Fault::SlowCpu { nodes: rename(nodes), poll },
-            Fault::Disk { nodes, set } => Fault::Disk { nodes: rename(nodes), set },
+            Fault::Disk { nodes, files, set } => Fault::Disk { nodes: rename(nodes), files, set },
             Fault::DiskStall(nodes) => Fault::DiskStall(rename(nodes)),
             Fault::AbortJournal(nodes) => Fault::AbortJournal(rename(nodes)),
             Fault::DiskFull { nodes, free } => Fault::DiskFull { nodes: rename(nodes), free },
@@ -471,7 +475,7 @@ impl Fault<Vec<NodeId>> {
     pub fn damages(&self) -> &[NodeId] {
         match self {
             Fault::Wipe(nodes) | Fault::BitRot { nodes, .. } | Fault::BadSectors { nodes, .. } => nodes,
-            Fault::Disk { nodes, set } if set.can_lose_silently() => nodes,
+            Fault::Disk { nodes, set, .. } if set.can_lose_silently() => nodes,
             _ => &[],
         }
     }

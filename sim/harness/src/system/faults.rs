@@ -86,7 +86,7 @@ pub(crate) fn note_fault(fault: &Fault<Vec<NodeId>>, has_active: bool) {
     note_change(has_active);
     let nodes = match fault {
         Fault::AbortJournal(nodes) | Fault::DiskFull { nodes, .. } => nodes,
-        Fault::Disk { nodes, set } => {
+        Fault::Disk { nodes, set, .. } => {
             let errors = [set.read_error, set.write_error, set.sync_error, set.corrupt_read];
             if errors.into_iter().flatten().any(|chance| chance > 0.0) { nodes } else { fault.damages() }
         }

@@ -74,7 +74,7 @@ impl Crash {
             });
             if let Some(patch) = self.patch {
                 sim.run_for(ms(50));
-                let _injected = sim.inject(Fault::Disk { nodes: vec![node], set: Box::new(patch) });
+                let _injected = sim.inject(Fault::Disk { nodes: vec![node], files: None, set: Box::new(patch) });
                 sim.run_for(ms(30));
             }
             sim.run_for(ms(100));

@@ -352,7 +352,7 @@ fn the_states_are_all_subsets_of_pages_and_a_limit_is_noticed() {
 
 fn failing_syncs(seeds: u64) -> (u64, Option<Fault<Vec<NodeId>>>) {
     let set = Box::new(DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() });
-    (seeds, Some(Fault::Disk { nodes: vec![NODE], set }))
+    (seeds, Some(Fault::Disk { nodes: vec![NODE], files: None, set }))
 }
 
 #[test]

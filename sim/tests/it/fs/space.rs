@@ -99,7 +99,7 @@ fn what_is_written_while_a_sync_fails_is_made_durable_by_the_next() {
         run(seed, main, |sim| {
             sim.run_for(ms(50));
             let set = Box::new(DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() });
-            let fails = sim.inject(Fault::Disk { nodes: vec![NODE], set });
+            let fails = sim.inject(Fault::Disk { nodes: vec![NODE], files: None, set });
             sim.run_for(ms(100));
             drop(fails);
             sim.run_for(ms(200));

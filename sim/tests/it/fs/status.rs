@@ -27,7 +27,7 @@ fn printed(what: &str, seed: u64, disks: DiskConfig, fault: fn(Vec<NodeId>) -> F
 }
 
 fn failing_syncs(nodes: Vec<NodeId>) -> Fault<Vec<NodeId>> {
-    Fault::Disk { nodes, set: Box::new(DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() }) }
+    Fault::Disk { nodes, files: None, set: Box::new(DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() }) }
 }
 
 #[test]

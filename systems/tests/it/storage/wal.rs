@@ -371,7 +371,7 @@ fn a_file_system_that_has_shut_down_loses_no_record() {
 fn after_a_failed_sync_it_has_to_be_opened_anew() {
     let fail = |sim: &Sim, node| {
         let set = Box::new(DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() });
-        let guard = sim.inject(Fault::Disk { nodes: vec![node], set });
+        let guard = sim.inject(Fault::Disk { nodes: vec![node], files: None, set });
         sim.run_for(Duration::from_secs(1));
         drop(guard);
     };

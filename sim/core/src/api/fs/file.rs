@@ -152,7 +152,7 @@ impl File {
         self.access.may_read()?;
         // A read at the end of the file is short.
         let passes = self.inode.content.borrow().readable(limit, offset);
-        let wrong_bit = request::read(&self.path, passes).await?;
+        let wrong_bit = request::read(&self.path, self.inode.number, passes).await?;
         let read = self.with(|world, inode| {
             world.disk().check_readable().inspect_err(|error| world.record_refusal("read", &self.path, error))?;
             let buf = buffer(inode.content.borrow().readable(limit, offset));
@@ -234,7 +234,7 @@ impl File {
     /// Writes as many bytes as fit. Returns their offset and their number.
     async fn write_to(&self, data: &[u8], at: At) -> io::Result<(u64, usize)> {
         self.access.may_write()?;
-        let failed = request::write(&self.path).await.err();
+        let failed = request::write(&self.path, self.inode.number).await.err();
         let data = match failed {
             Some(part) => &data[..part.below(data.len() as u64 + 1) as usize],
             None => data,
@@ -391,7 +391,7 @@ impl File {
         });
         let Some((since, began_ns, bytes)) = begun.await? else { return Ok(()) };
         let _running = RunningSync(&self.inode);
-        let synced = request::sync(&self.path, Some(bytes)).await;
+        let synced = request::sync(&self.path, Some(self.inode.number), bytes).await;
         self.with(|world, inode| {
             let what = self.end_sync(world, synced);
             if matches!(synced, Synced::Done(_)) {

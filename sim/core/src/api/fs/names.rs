@@ -115,7 +115,7 @@ pub async fn sync_dir(dir: Option<DirNo>, path: &str) -> io::Result<()> {
         None => Ok(Some(world.disk().stamp().seq)),
     });
     let Some(since) = begun.await? else { return Ok(()) };
-    let synced = request::sync(path, None).await;
+    let synced = request::sync(path, None, 0).await;
     on_disk(|world| {
         let (what, result) = match synced {
             Synced::Done(_) if world.mutates(Mutation::DirSyncDoesNothing) => (0, Ok(())),

@@ -12,10 +12,11 @@ use crate::kernel::TimerId;
 use crate::world::{self, World};
 
 /// Waits for a read of up to `bytes`. A returned draw selects a bit to [`flip`].
-pub(super) async fn read(path: &str, bytes: usize) -> io::Result<Option<Draw>> {
-    let number = Request::new(Operation::Read(bytes as u64)).await;
+pub(super) async fn read(path: &str, inode: u64, bytes: usize) -> io::Result<Option<Draw>> {
+    let number = Request::new(Operation::Read(bytes as u64), path, Some(inode)).await;
     world::with(|world| {
-        let read = world.disk().device.end_read(number);
+        let limited = world.disk().limited_faults(path, Some(inode));
+        let read = world.disk().device.end_read(number, &limited);
         if read.is_err() {
             world.effects.read_errors += 1;
             world.record_disk_fault("read failed", path);
@@ -25,10 +26,11 @@ pub(super) async fn read(path: &str, bytes: usize) -> io::Result<Option<Draw>> {
 }
 
 /// Waits for a write. The draw of a failed write decides how much of it is performed.
-pub(super) async fn write(path: &str) -> Result<(), Draw> {
-    let number = Request::new(Operation::Write).await;
+pub(super) async fn write(path: &str, inode: u64) -> Result<(), Draw> {
+    let number = Request::new(Operation::Write, path, Some(inode)).await;
     world::with(|world| {
-        let written = world.disk().device.end_write(number);
+        let limited = world.disk().limited_faults(path, Some(inode));
+        let written = world.disk().device.end_write(number, &limited);
         if written.is_err() {
             world.effects.write_errors += 1;
             world.record_disk_fault("write failed", path);
@@ -37,11 +39,12 @@ pub(super) async fn write(path: &str) -> Result<(), Draw> {
     })
 }
 
-/// Waits for a sync of this many bytes, or for that of a directory.
-pub(super) async fn sync(path: &str, bytes: Option<u64>) -> Synced {
-    let number = Request::new(Operation::Sync(bytes.unwrap_or(0))).await;
+/// Waits for a sync of this many bytes of a file, or without an inode for that of a directory.
+pub(super) async fn sync(path: &str, inode: Option<u64>, bytes: u64) -> Synced {
+    let number = Request::new(Operation::Sync(bytes), path, inode).await;
     world::with(|world| {
-        let synced = world.disk().device.end_sync(number, bytes.is_none());
+        let limited = world.disk().limited_faults(path, inode);
+        let synced = world.disk().device.end_sync(number, inode.is_none(), &limited);
         match synced {
             Synced::Done(_) => {}
             Synced::Failed(..) => {
@@ -86,24 +89,27 @@ struct InProgress {
 impl InProgress {
     /// Begins an operation on the disk of the running node.
     #[inline]
-    fn begin(world: &mut World, operation: Operation) -> InProgress {
+    fn begin(world: &mut World, operation: Operation, path: &str, inode: Option<u64>) -> InProgress {
         let (node, now) = (world.kernel.here(), world.kernel.now);
-        let timing = world.disk_of(node).device.begin(now, operation);
+        let limited = world.disk_of(node).limited_faults(path, inode);
+        let timing = world.disk_of(node).device.begin(now, operation, &limited);
         world.effects.disk_queued += u64::from(timing.start > now);
         InProgress { node, timing, timer: None, was_stalled: false, is_listed: false }
     }
 }
 
 /// Waits until the device has completed an operation, and returns the operation's number.
-struct Request {
+struct Request<'a> {
     operation: Operation,
+    path: &'a str,
+    inode: Option<u64>,
     /// Present from the first poll on.
     in_progress: Option<InProgress>,
 }
 
-impl Request {
-    fn new(operation: Operation) -> Request {
-        Request { operation, in_progress: None }
+impl<'a> Request<'a> {
+    fn new(operation: Operation, path: &'a str, inode: Option<u64>) -> Request<'a> {
+        Request { operation, path, inode, in_progress: None }
     }
 
     fn poll_in(&mut self, world: &mut World, waker: &Waker) -> Poll<u64> {
@@ -112,7 +118,8 @@ impl Request {
             return Poll::Pending;
         }
         let now = world.kernel.now;
-        let op = self.in_progress.get_or_insert_with(|| InProgress::begin(world, self.operation));
+        let op =
+            self.in_progress.get_or_insert_with(|| InProgress::begin(world, self.operation, self.path, self.inode));
         let device = &mut world.disk_of(op.node).device;
         if op.is_listed
             && let Some(waiting) = device.waiting.get(&op.timing.number)
@@ -166,7 +173,7 @@ impl Request {
     }
 }
 
-impl Future for Request {
+impl Future for Request<'_> {
     type Output = u64;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<u64> {
@@ -174,7 +181,7 @@ impl Future for Request {
     }
 }
 
-impl Drop for Request {
+impl Drop for Request<'_> {
     fn drop(&mut self) {
         if self.in_progress.is_some() {
             world::try_with(|world| self.release(world));

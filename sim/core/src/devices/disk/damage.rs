@@ -10,7 +10,6 @@ use super::device::Misdirection;
 use super::inode::Inode;
 use super::media::CleanSector;
 use super::{Caller, Disk, Follow, path};
-use crate::base::glob_matches;
 use crate::base::seed::Draw;
 
 impl Disk {
@@ -62,7 +61,7 @@ impl Disk {
         let mut seen = BTreeSet::new();
         let mut is_new = |inode: &Inode| inode.links.get() == 1 || seen.insert(inode.number);
         let files =
-            self.namespace.cached().into_iter().filter(|(path, inode)| glob_matches(files, path) && is_new(inode));
+            self.namespace.cached().into_iter().filter(|(path, inode)| path::matches(files, path) && is_new(inode));
         let places = files.map(|(path, inode)| {
             let sectors = inode.content.borrow().clean_sectors();
             (path, inode, sectors)

@@ -8,6 +8,7 @@
 //! are not limited; their bytes use bandwidth when they are synced.
 
 use crate::base::collections::Map;
+use std::borrow::Cow;
 use std::io;
 use std::task::Waker;
 
@@ -88,20 +89,26 @@ impl Timing {
     }
 }
 
+/// The settings of an active fault.
+pub(super) struct Patch {
+    pub fault: u32,
+    /// The pattern of the files to which they are limited.
+    pub files: Option<String>,
+    pub set: DiskPatch,
+}
+
 /// The device of one disk.
+///
+/// It knows no files. So each operation comes with `limited`, the faults whose patterns match its file.
 pub struct Device {
     pub(super) key: Key,
     /// The number of operations so far, which keys the draws of the next one.
     begun: u64,
     base: DiskConfig,
-    /// Active patches, by fault, oldest first.
-    patches: Vec<(u32, DiskPatch)>,
+    /// Active patches, oldest first.
+    pub(super) patches: Vec<Patch>,
+    /// The base with the patches that apply to all files.
     pub(super) effective: DiskConfig,
-    read_error: Probability,
-    write_error: Probability,
-    sync_error: Probability,
-    corrupt_read: Probability,
-    misdirect: Probability,
     /// The end of the last queued operation, on a limited device.
     pub(super) busy_until: u64,
     /// The number of active stalls.
@@ -179,11 +186,6 @@ impl Device {
             base,
             patches: Vec::new(),
             effective: base,
-            read_error: Probability::ZERO,
-            write_error: Probability::ZERO,
-            sync_error: Probability::ZERO,
-            corrupt_read: Probability::ZERO,
-            misdirect: Probability::ZERO,
             busy_until: 0,
             stalls: 0,
             aborts: 0,
@@ -202,13 +204,8 @@ impl Device {
     /// has changed.
     fn settle(&mut self, now: u64) -> Vec<Waker> {
         let before = self.effective;
-        let config = self.patches.iter().fold(self.base, |config, (_, patch)| config.patched(patch));
+        let config = self.patched(&[]);
         self.effective = config;
-        self.read_error = Probability::new(config.read_error);
-        self.write_error = Probability::new(config.write_error);
-        self.sync_error = Probability::new(config.sync_error);
-        self.corrupt_read = Probability::new(config.corrupt_read);
-        self.misdirect = Probability::new(config.misdirect);
         let service_time = |of: fn(&DiskConfig) -> u64| ServiceTime { before: of(&before), after: of(&config) };
         let queue = service_time(|config| occupied(config.iops, config.bandwidth, TYPICAL));
         let bytes = service_time(|config| transfer(config.bandwidth, TYPICAL));
@@ -220,15 +217,26 @@ impl Device {
         self.wakers()
     }
 
+    fn patched(&self, limited: &[u32]) -> DiskConfig {
+        let patches = self.patches.iter().filter(|patch| patch.files.is_none() || limited.contains(&patch.fault));
+        patches.fold(self.base, |config, patch| config.patched(&patch.set))
+    }
+
+    /// The settings for one operation.
+    #[inline]
+    fn config(&self, limited: &[u32]) -> Cow<'_, DiskConfig> {
+        if limited.is_empty() { Cow::Borrowed(&self.effective) } else { Cow::Owned(self.patched(limited)) }
+    }
+
     fn wakers(&self) -> Vec<Waker> {
         self.waiting.values().map(|waiting| waiting.waker.clone()).collect()
     }
 
     /// Starts an operation.
     #[inline]
-    pub(crate) fn begin(&mut self, now: u64, operation: Operation) -> Timing {
+    pub(crate) fn begin(&mut self, now: u64, operation: Operation, limited: &[u32]) -> Timing {
         self.begun += 1;
-        let config = &self.effective;
+        let config = self.config(limited);
         let draw = self.key.draw(self.begun, slot::LATENCY);
         let (latency, bytes) = match operation {
             Operation::Read(bytes) => (config.read.sample(draw), bytes),
@@ -244,20 +252,22 @@ impl Device {
         }
         let start = now.max(self.busy_until);
         self.busy_until = start.saturating_add(occupied);
-        Timing { number: self.begun, start, transfer: transfer(config.bandwidth, bytes), latency }
+        Timing { number: self.begun, start, transfer: transfer(self.effective.bandwidth, bytes), latency }
     }
 
     /// The outcome of a read. A draw selects a bit to flip.
-    pub(crate) fn end_read(&self, number: u64) -> io::Result<Option<Draw>> {
-        if self.happens(number, slot::ERROR, self.read_error) {
+    pub(crate) fn end_read(&self, number: u64, limited: &[u32]) -> io::Result<Option<Draw>> {
+        if self.happens(number, slot::ERROR, self.config(limited).read_error) {
             return Err(os_error(libc::EIO));
         }
-        Ok(self.happens(number, slot::CORRUPT, self.corrupt_read).then(|| self.key.draw(number, slot::BIT)))
+        Ok(self
+            .happens(number, slot::CORRUPT, self.config(limited).corrupt_read)
+            .then(|| self.key.draw(number, slot::BIT)))
     }
 
     /// The outcome of a write. The draw of a failed write decides how much of it is performed.
-    pub(crate) fn end_write(&self, number: u64) -> Result<(), Draw> {
-        if self.happens(number, slot::ERROR, self.write_error) {
+    pub(crate) fn end_write(&self, number: u64, limited: &[u32]) -> Result<(), Draw> {
+        if self.happens(number, slot::ERROR, self.config(limited).write_error) {
             Err(self.key.draw(number, slot::PART))
         } else {
             Ok(())
@@ -265,31 +275,32 @@ impl Device {
     }
 
     /// The outcome of a sync. That of a directory writes only the journal.
-    pub(crate) fn end_sync(&mut self, number: u64, is_directory: bool) -> Synced {
+    pub(crate) fn end_sync(&mut self, number: u64, is_directory: bool, limited: &[u32]) -> Synced {
         let (model, part) = (self.base.model, || self.key.draw(number, slot::PART));
         if self.aborts > 0 {
             let shuts_down = !model.allows(Behaviour::AbortToReadOnly)
                 || model.allows(Behaviour::AbortToShutdown) && part().again().below(2) == 0;
             self.aborted.get_or_insert(if shuts_down { libc::EIO } else { libc::EROFS });
             Synced::Failed(part())
-        } else if self.happens(number, slot::ERROR, self.sync_error)
+        } else if self.happens(number, slot::ERROR, self.config(limited).sync_error)
             && (!is_directory || model.allows(Behaviour::DirectorySyncFails))
         {
             Synced::Failed(part())
-        } else if self.effective.lying_sync {
+        } else if self.config(limited).lying_sync {
             self.lied = true;
             Synced::Lied
         } else {
             self.empty = false;
-            Synced::Done(Misdirection { key: self.key, number, misdirect: self.misdirect })
+            let misdirect = Probability::new(self.config(limited).misdirect);
+            Synced::Done(Misdirection { key: self.key, number, misdirect })
         }
     }
 
     /// Applies the patch of a fault, or removes it with `None`. Returns the wakers of operations whose timing may have
     /// changed.
-    pub(super) fn patch(&mut self, now: u64, fault: u32, patch: Option<DiskPatch>) -> Vec<Waker> {
-        self.patches.retain(|(owner, _)| *owner != fault);
-        self.patches.extend(patch.map(|patch| (fault, patch)));
+    pub(super) fn patch(&mut self, now: u64, fault: u32, patch: Option<Patch>) -> Vec<Waker> {
+        self.patches.retain(|patch| patch.fault != fault);
+        self.patches.extend(patch);
         self.settle(now)
     }
 
@@ -307,8 +318,8 @@ impl Device {
 
     /// Whether a fault of this probability hits an operation.
     #[inline]
-    fn happens(&self, number: u64, slot: u64, p: Probability) -> bool {
-        !p.is_zero() && self.key.draw(number, slot).chance(p)
+    fn happens(&self, number: u64, slot: u64, p: f64) -> bool {
+        p > 0.0 && self.key.draw(number, slot).chance(Probability::new(p))
     }
 
     /// The i-th draw for the next damage.
@@ -325,6 +336,7 @@ impl Device {
 
     /// Whether data may be lost or wrong, apart from single damaged sectors.
     pub(super) fn is_unreliable(&self) -> bool {
-        self.lied || self.empty || self.effective.can_lose_silently()
+        let loses_files = |patch: &Patch| patch.files.is_some() && patch.set.can_lose_silently();
+        self.lied || self.empty || self.effective.can_lose_silently() || self.patches.iter().any(loses_files)
     }
 }

@@ -415,10 +415,24 @@ impl Disk {
 
     /// Applies the patch of a fault, or removes it with `None`. Returns the wakers of operations whose timing may have
     /// changed.
-    pub(crate) fn patch(&mut self, now: u64, fault: u32, patch: Option<DiskPatch>) -> Vec<Waker> {
-        let wakers = self.device.patch(now, fault, patch);
+    pub(crate) fn patch(&mut self, now: u64, fault: u32, set: Option<DiskPatch>, files: Option<String>) -> Vec<Waker> {
+        let wakers = self.device.patch(now, fault, set.map(|set| device::Patch { fault, files, set }));
         self.follow_device();
         wakers
+    }
+
+    /// The faults that are limited to some files, and that match one of the present names of the file with this inode.
+    /// A directory has only its path.
+    #[inline]
+    pub(crate) fn limited_faults(&self, path: &str, inode: Option<u64>) -> Vec<u32> {
+        if self.device.patches.iter().all(|patch| patch.files.is_none()) {
+            return Vec::new();
+        }
+        let files = self.namespace.cached().into_iter().filter(|(_, file)| Some(file.number) == inode);
+        let names = if inode.is_some() { files.map(|(name, _)| name).collect() } else { vec![path::normal(path)] };
+        let matches = |files: &str| names.iter().any(|name| path::matches(files, name));
+        let patches = self.device.patches.iter().filter(|patch| patch.files.as_deref().is_some_and(matches));
+        patches.map(|patch| patch.fault).collect()
     }
 
     /// Replaces the settings below all patches. Returns the wakers of operations whose timing may have changed.

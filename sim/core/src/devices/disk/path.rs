@@ -87,6 +87,11 @@ pub(crate) fn normal(path: &str) -> String {
     parts(path).collect::<Vec<_>>().join("/")
 }
 
+/// Whether the `files` of a fault match a normal path. The pattern may leave out the leading slash.
+pub(super) fn matches(files: &str, path: &str) -> bool {
+    crate::base::glob_matches(files.trim_start_matches('/'), path)
+}
+
 /// The path without its last component.
 pub(crate) fn parent(path: &str) -> Option<&str> {
     let path = path.trim_end_matches('/');

@@ -108,10 +108,15 @@ impl Rules<'_> {
                     self.report(problem.title, key(problem.key), problem.expected, "");
                 }
             }
-            Fault::Disk { set, .. } => {
+            Fault::Disk { set, files, .. } => {
+                let DiskPatch { iops, bandwidth, capacity, atomic, .. } = **set;
+                let is_of_device = iops.is_some() || bandwidth.is_some() || capacity.is_some() || atomic.is_some();
                 if **set == DiskPatch::default() {
                     let help = "specify the settings to change, for example: set = { sync_error = 0.1 }";
                     self.report("`disk` changes nothing", key("set"), "expected a property of a disk", help);
+                } else if files.is_some() && is_of_device {
+                    let help = "set `iops`, `bandwidth`, `capacity` and `atomic` in a fault without `files`";
+                    self.report("`files` with a setting of the whole disk", key("files"), "not allowed here", help);
                 } else if let Some(problem) = DiskConfig::default().patched(set).problem() {
                     self.report(problem.title, key(problem.key), problem.expected, "");
                 }

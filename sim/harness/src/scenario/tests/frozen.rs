@@ -42,6 +42,7 @@ fn faults() -> Vec<FrozenFault> {
         Fault::SlowCpu { nodes: one(), poll: Time::from_nanos(7_000) },
         Fault::Disk {
             nodes: two(),
+            files: None,
             set: Box::new(DiskPatch {
                 read: latency,
                 iops: Some(Iops::per_second(200)),

@@ -39,7 +39,7 @@ pub(super) fn replay(model: FileSystem, seed: u64, calls: &[String]) -> Vec<Poin
         let turn = |call: &str| {
             let set = Box::new(DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() });
             match call {
-                "fail_data" => failing_data.push(sim.inject(Fault::Disk { nodes: vec![node], set })),
+                "fail_data" => failing_data.push(sim.inject(Fault::Disk { nodes: vec![node], files: None, set })),
                 // Its end would reboot the node.
                 "fail_journal" => failing_journal.push(sim.inject(Fault::AbortJournal(vec![node]))),
                 "mend" => failing_data.clear(),
