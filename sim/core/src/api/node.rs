@@ -1,13 +1,20 @@
 //! Nodes are the simulated computers of a cluster. Each has a name, a role, an address, a disk and a clock. Every boot
 //! of a node starts a new *incarnation*.
 
-use crate::base::NodeId;
+use crate::base::{HostNumber, NodeId};
 use crate::world;
 
 impl NodeId {
     /// Returns the node's name, such as `server-0`. Must be called inside a simulation.
     pub fn name(self) -> String {
         world::with(|world| world.name_of(self))
+    }
+
+    /// Returns the node's present address, or outside a simulation its first one.
+    #[doc(hidden)]
+    pub fn host(self) -> HostNumber {
+        let present = world::try_with(|world| world.nodes.get(self.index()).map(|node| node.host));
+        present.flatten().unwrap_or(HostNumber::first_of(self))
     }
 }
 

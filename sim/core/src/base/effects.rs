@@ -60,6 +60,8 @@ effects! {
     tcp_timeouts => "tcp.timeouts",
     /// Segments that were dropped because an accept queue was full.
     tcp_overflows => "tcp.listen_overflows",
+    /// Queries that a faulty name server has failed, ignored, or answered with an old address.
+    dns_faulted => "dns.faulted",
     /// Disk operations.
     disk_ops => "disk.ops",
     /// Bytes that a crash lost.

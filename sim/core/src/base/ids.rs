@@ -33,26 +33,14 @@ impl NodeId {
         usize::from(self.0)
     }
 
-    /// The node's address, the same in all incarnations: 10.0.x.y.
+    /// The node's first address, 10.0.x.y. Only the fault `readdress` gives it another one.
     pub fn ip(self) -> Ipv4Addr {
-        let host = self.0 + 1;
-        Ipv4Addr::new(10, 0, (host >> 8) as u8, host as u8)
+        HostNumber::first_of(self).ip()
     }
 
-    /// The node's IPv6 address: `fd00::1` for the first node, and so on.
+    /// The node's first IPv6 address: `fd00::1` for the first node, and so on.
     pub fn ipv6(self) -> Ipv6Addr {
-        Ipv6Addr::new(0xfd00, 0, 0, 0, 0, 0, 0, self.0 + 1)
-    }
-
-    /// The node that has this address, if the cluster is large enough.
-    #[inline]
-    #[doc(hidden)]
-    pub fn with_ip(ip: IpAddr) -> Option<NodeId> {
-        let host = match ip {
-            IpAddr::V4(ip) => ip.octets().strip_prefix(&[10, 0]).map(|_| ip.to_bits() as u16),
-            IpAddr::V6(ip) => ip.segments().strip_prefix(&[0xfd00, 0, 0, 0, 0, 0, 0]).map(|host| host[0]),
-        };
-        host?.checked_sub(1).map(NodeId)
+        HostNumber::first_of(self).ipv6()
     }
 
     /// The address of `port` on this node.
@@ -64,6 +52,37 @@ impl NodeId {
 impl fmt::Debug for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "node {}", self.0)
+    }
+}
+
+/// The part that tells the addresses of the cluster's network apart. It is the same in IPv4 and in IPv6.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct HostNumber(pub(crate) u16);
+
+impl HostNumber {
+    /// The number with which a node begins.
+    pub(crate) fn first_of(node: NodeId) -> HostNumber {
+        HostNumber(node.0 + 1)
+    }
+
+    /// The number in an address of the cluster's network.
+    #[inline]
+    pub(crate) fn of(ip: IpAddr) -> Option<HostNumber> {
+        let host = match ip {
+            IpAddr::V4(ip) => ip.octets().strip_prefix(&[10, 0]).map(|_| ip.to_bits() as u16),
+            IpAddr::V6(ip) => ip.segments().strip_prefix(&[0xfd00, 0, 0, 0, 0, 0, 0]).map(|host| host[0]),
+        };
+        host.filter(|host| *host != 0).map(HostNumber)
+    }
+
+    /// Its address in 10.0.0.0/16.
+    pub fn ip(self) -> Ipv4Addr {
+        Ipv4Addr::new(10, 0, (self.0 >> 8) as u8, self.0 as u8)
+    }
+
+    /// Its address in `fd00::/64`.
+    pub fn ipv6(self) -> Ipv6Addr {
+        Ipv6Addr::new(0xfd00, 0, 0, 0, 0, 0, 0, self.0)
     }
 }
 

@@ -51,7 +51,7 @@ pub use diagnostic::{Diagnostic, Level};
 pub use effects::{Counters, Effects};
 pub use failure::{Failure, FailureKind};
 pub use glob::glob_matches;
-pub use ids::{Addr, GroupId, NodeId};
+pub use ids::{Addr, GroupId, HostNumber, NodeId};
 pub use intern::intern;
 pub use latency::Latency;
 pub use nodes::{NodeSpec, OPERATOR, ZONES, of_role};

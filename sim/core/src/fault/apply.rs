@@ -46,6 +46,10 @@ pub fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
     match fault {
         Fault::Crash(nodes) => world::crash(nodes, Crash::Power),
         Fault::Kill(nodes) => world::crash(nodes, Crash::Process),
+        Fault::Readdress(nodes) => {
+            world::crash(nodes, Crash::Process);
+            world::with(|world| nodes.iter().for_each(|&node| world.readdress(node)));
+        }
         Fault::Terminate(nodes) => {
             let mut without_server = Vec::new();
             for &node in nodes {
@@ -103,7 +107,11 @@ pub fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
         });
     });
     match fault {
-        Fault::Crash(nodes) | Fault::Kill(nodes) | Fault::Terminate(nodes) | Fault::Wipe(nodes) => {
+        Fault::Crash(nodes)
+        | Fault::Kill(nodes)
+        | Fault::Terminate(nodes)
+        | Fault::Readdress(nodes)
+        | Fault::Wipe(nodes) => {
             if let Fault::Terminate(_) = fault {
                 world::crash(nodes, Crash::Process);
             }
@@ -116,6 +124,7 @@ pub fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
             boot_unless_held_down(nodes, hooks);
         }
         Fault::KillProcess { .. } | Fault::CrashRestart(_) | Fault::RestartAs { .. } | Fault::Action { .. } => {}
+        Fault::Reset { .. } | Fault::Errno(_) => {}
         Fault::Reconfigure { nodes, .. } => restart_with(nodes, id, None, Crash::Power, hooks),
         _ => switch(id, fault, Switch::Off),
     }
@@ -201,7 +210,7 @@ enum Switch {
     Off,
 }
 
-/// Switches a fault of CPUs, clocks, links or disks on or off.
+/// Switches a fault of CPUs, clocks, calls, the network or disks on or off.
 fn switch(id: u32, fault: &Resolved, to: Switch) {
     let on = to == Switch::On;
     let foreign = world::with(|world| {
@@ -226,6 +235,12 @@ fn switch(id: u32, fault: &Resolved, to: Switch) {
             }
             Fault::Message(fault) if on => world.fault_message(id, *fault),
             Fault::Message(_) => world.release_message(id),
+            Fault::Reset { from, to } => world.reset_connections(world.connections_between(from, to)),
+            Fault::Errno(name) => {
+                if let Some(call) = &mut world.faults.call {
+                    call.error = Some(name.clone());
+                }
+            }
             _ => {
                 for &node in fault.targets().into_iter().flatten() {
                     wakers.extend(switch_node(world, id, fault, node, on));
@@ -237,7 +252,7 @@ fn switch(id: u32, fault: &Resolved, to: Switch) {
     foreign.into_iter().for_each(Waker::wake);
 }
 
-/// Switches a fault of one node's CPU, clock or disk. Returns the wakers of the tasks that can go on.
+/// Switches a fault of one node's CPU, clock, name server or disk. Returns the wakers of the tasks that can go on.
 fn switch_node(world: &mut World, id: u32, fault: &Resolved, node: NodeId, on: bool) -> Vec<Waker> {
     let (now, sign) = (world.kernel.now, if on { 1 } else { -1 });
     match fault {
@@ -245,6 +260,8 @@ fn switch_node(world: &mut World, id: u32, fault: &Resolved, node: NodeId, on: b
         Fault::Pause(_) => world.kernel.resume(node),
         Fault::Preempt(_) if on => world.preemptions.forced.begin(node, id),
         Fault::Preempt(_) => return Vec::from_iter(world.preemptions.forced.end(node, id)),
+        Fault::Dns { answer, .. } if on => _ = world.node(node).dns_faults.insert(id, *answer),
+        Fault::Dns { .. } => _ = world.node(node).dns_faults.remove(&id),
         Fault::SlowCpu { poll, .. } => world.kernel.slow_down(node, id, on.then(|| poll.nanos())),
         Fault::Clock { offset, drift_ppm, .. } => world.skew_clock(node, sign * offset.nanos(), sign * drift_ppm),
         Fault::Disk { set, files, .. } => {
@@ -259,7 +276,7 @@ fn switch_node(world: &mut World, id: u32, fault: &Resolved, node: NodeId, on: b
         Fault::BadSectors { sectors, files, .. } if on => world.make_unreadable(node, *sectors, files),
         // Damage stays.
         Fault::BitRot { .. } | Fault::BadSectors { .. } => {}
-        _ => unreachable!("`{}` is no fault of a CPU, a clock or a disk", fault.name()),
+        _ => unreachable!("`{}` is no fault of a single node", fault.name()),
     }
     Vec::new()
 }

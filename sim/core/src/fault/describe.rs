@@ -16,6 +16,9 @@ fn describe_with(world: &World, fault: &Fault<Vec<NodeId>>, message: Option<&Fau
     if let (Fault::Message(fault), Some(FaultedMessage { from, to, name, .. })) = (fault, message) {
         return format!("{} {name} {} -> {}", fault.name(), world.name_of(*from), world.name_of(*to));
     }
+    if let (Fault::Errno(errno), Some(call)) = (fault, &world.faults.call) {
+        return format!("errno {errno} from {} on {}", call.name, world.name_of(call.node));
+    }
     fault.describe(|nodes| {
         nodes
             .iter()
@@ -37,9 +40,10 @@ pub(super) fn traced(world: &World, id: u32, fault: &Fault<Vec<NodeId>>) -> Box<
     };
     let names = |nodes: &Vec<NodeId>| nodes.iter().map(|&node| world.name_of(node)).collect();
     let message = matches!(fault, Fault::Message(_)).then(|| world.faulted_message(Some(id))).flatten();
-    let targets = match &message {
-        Some(message) => vec![names(&vec![message.from]), names(&vec![message.to])],
-        None => fault.targets().into_iter().map(names).collect(),
+    let targets = match (&message, &world.faults.call) {
+        (Some(message), _) => vec![names(&vec![message.from]), names(&vec![message.to])],
+        (_, Some(call)) if matches!(fault, Fault::Errno(_)) => vec![names(&vec![call.node])],
+        _ => fault.targets().into_iter().map(names).collect(),
     };
     Box::new(trace::Fault {
         class,
@@ -59,6 +63,7 @@ impl<N> Fault<N> {
             Fault::Crash(nodes)
             | Fault::Kill(nodes)
             | Fault::Terminate(nodes)
+            | Fault::Readdress(nodes)
             | Fault::KillProcess { nodes, matching: None }
             | Fault::CrashRestart(nodes)
             | Fault::Wipe(nodes)
@@ -92,7 +97,9 @@ impl<N> Fault<N> {
                 format!("{name} {action}{args}{on}")
             }
             Fault::Message(fault) => format!("{} the message", fault.name()),
-            Fault::Failpoints(points) => format!("{name} {points}"),
+            Fault::Reset { from, to } => format!("{name} {} <-> {}", list(from), list(to)),
+            Fault::Dns { nodes, answer } => format!("{name} {} on {}", answer.name(), list(nodes)),
+            Fault::Errno(which) | Fault::Failpoints(which) => format!("{name} {which}"),
             Fault::SlowCpu { nodes, poll } => format!("{name} {} {poll} a poll", list(nodes)),
             Fault::Disk { nodes, files, set } => {
                 let set = toml::Value::try_from(set).map(|value| value.to_string()).unwrap_or_default();

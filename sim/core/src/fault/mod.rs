@@ -23,6 +23,7 @@ use crate::base::{Effects, NodeId, Offset, Size, Time};
 use crate::devices::disk::DiskPatch;
 use crate::devices::net::LinkPatch;
 pub use crate::devices::net::MessageFault;
+pub use crate::world::DnsAnswer;
 
 /// A fault. It is undone after the duration given by `for`, or at the latest when the run heals.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -38,6 +39,9 @@ pub enum Fault<N> {
     /// Sends `SIGTERM` to the programs on the nodes, so that they can shut down gracefully. Nodes that do not serve a
     /// program are killed. When the fault is undone, any remaining processes are killed and the nodes restart.
     Terminate(N),
+    /// Kills the processes as `kill` does, and gives the nodes new IP addresses, which they keep after the heal. Their
+    /// names follow, and their old addresses refuse connections.
+    Readdress(N),
     /// Sends `SIGKILL` to one process of the program on each node. The program's other processes keep running. If the
     /// main process is killed, it is restarted after 100 ms alongside its orphaned children.
     KillProcess {
@@ -102,8 +106,25 @@ pub enum Fault<N> {
         set: LinkPatch,
     },
     /// Drops, delays or duplicates the one message that has triggered the rule, whose `when` must have `sent` or
-    /// `delivered`. On a TCP connection, only a delay is possible.
+    /// `delivered`. On a TCP connection, only a delay and a reset are possible.
     Message(MessageFault),
+    /// Resets the TCP connections between two sets of nodes at both ends, whichever end has opened them.
+    Reset {
+        /// The nodes at one end.
+        from: N,
+        /// The nodes at the other end.
+        to: N,
+    },
+    /// Disturbs the name resolution of the programs on the nodes.
+    Dns {
+        /// The nodes whose lookups are affected.
+        nodes: N,
+        /// How their name servers treat a query.
+        answer: DnsAnswer,
+    },
+    /// Fails the one system call that has triggered the rule, whose `when` must have `syscall_entry`. The value is the
+    /// name of an error that Linux could return there, such as `ENOSPC`.
+    Errno(String),
     /// Skews the nodes' clocks. The wall clock is stepped by `offset`, and both the wall clock and the monotonic clock
     /// drift by `drift_ppm`. When the fault is undone, the rate and the wall clock are corrected, but the monotonic
     /// clock keeps the time that it gained or lost.
@@ -252,6 +273,7 @@ impl<N> Fault<N> {
             Fault::Crash(_) => "crash",
             Fault::Kill(_) => "kill",
             Fault::Terminate(_) => "terminate",
+            Fault::Readdress(_) => "readdress",
             Fault::KillProcess { .. } => "kill_process",
             Fault::CrashRestart(_) => "crash_restart",
             Fault::Wipe(_) => "wipe",
@@ -264,6 +286,9 @@ impl<N> Fault<N> {
             Fault::Clog { .. } => "clog",
             Fault::Link { .. } => "link",
             Fault::Message(_) => "message",
+            Fault::Reset { .. } => "reset",
+            Fault::Dns { .. } => "dns",
+            Fault::Errno(_) => "errno",
             Fault::Clock { .. } => "clock",
             Fault::SlowCpu { .. } => "slow_cpu",
             Fault::Disk { .. } => "disk",
@@ -280,10 +305,11 @@ impl<N> Fault<N> {
     }
 
     /// The names of all faults.
-    pub const NAMES: [&'static str; 27] = [
+    pub const NAMES: [&'static str; 31] = [
         "crash",
         "kill",
         "terminate",
+        "readdress",
         "kill_process",
         "crash_restart",
         "wipe",
@@ -296,6 +322,9 @@ impl<N> Fault<N> {
         "clog",
         "link",
         "message",
+        "reset",
+        "dns",
+        "errno",
         "clock",
         "slow_cpu",
         "disk",
@@ -317,12 +346,14 @@ impl<N> Fault<N> {
             Fault::Crash(nodes)
             | Fault::Kill(nodes)
             | Fault::Terminate(nodes)
+            | Fault::Readdress(nodes)
             | Fault::CrashRestart(nodes)
             | Fault::Wipe(nodes)
             | Fault::Pause(nodes)
             | Fault::Preempt(nodes)
             | Fault::Ring(nodes)
             | Fault::Isolate(nodes)
+            | Fault::Dns { nodes, .. }
             | Fault::Clock { nodes, .. }
             | Fault::SlowCpu { nodes, .. }
             | Fault::Disk { nodes, .. }
@@ -335,9 +366,12 @@ impl<N> Fault<N> {
             | Fault::RestartAs { nodes, .. }
             | Fault::Reconfigure { nodes, .. } => vec![nodes],
             Fault::Partition { groups, .. } => groups.iter().collect(),
-            Fault::OneWay { from, to, .. } | Fault::Clog { from, to } | Fault::Link { from, to, .. } => vec![from, to],
+            Fault::OneWay { from, to, .. }
+            | Fault::Clog { from, to }
+            | Fault::Link { from, to, .. }
+            | Fault::Reset { from, to } => vec![from, to],
             Fault::Action { on, .. } => on.iter().collect(),
-            Fault::Message(_) | Fault::Failpoints(_) => Vec::new(),
+            Fault::Message(_) | Fault::Errno(_) | Fault::Failpoints(_) => Vec::new(),
         }
     }
 
@@ -348,6 +382,7 @@ impl<N> Fault<N> {
             Fault::Crash(nodes) => Fault::Crash(rename(nodes)),
             Fault::Kill(nodes) => Fault::Kill(rename(nodes)),
             Fault::Terminate(nodes) => Fault::Terminate(rename(nodes)),
+            Fault::Readdress(nodes) => Fault::Readdress(rename(nodes)),
             Fault::KillProcess { nodes, matching } => Fault::KillProcess { nodes: rename(nodes), matching },
             Fault::CrashRestart(nodes) => Fault::CrashRestart(rename(nodes)),
             Fault::Wipe(nodes) => Fault::Wipe(rename(nodes)),
@@ -373,6 +408,9 @@ impl<N> Fault<N> {
             Fault::RestartAs { nodes, version } => Fault::RestartAs { nodes: rename(nodes), version },
             Fault::Action { name, args, on } => Fault::Action { name, args, on: on.map(rename) },
             Fault::Message(fault) => Fault::Message(fault),
+            Fault::Reset { from, to } => Fault::Reset { from: rename(from), to: rename(to) },
+            Fault::Dns { nodes, answer } => Fault::Dns { nodes: rename(nodes), answer },
+            Fault::Errno(name) => Fault::Errno(name),
             Fault::Failpoints(points) => Fault::Failpoints(points),
         }
     }
@@ -397,7 +435,9 @@ impl<N> Fault<N> {
             Fault::CrashRestart(_)
                 | Fault::KillProcess { .. }
                 | Fault::RestartAs { .. }
-                | Fault::Message(MessageFault::Drop)
+                | Fault::Message(MessageFault::Drop | MessageFault::Reset)
+                | Fault::Reset { .. }
+                | Fault::Errno(_)
                 | Fault::Action { .. }
                 | Fault::BitRot { .. }
                 | Fault::BadSectors { .. }
@@ -412,6 +452,7 @@ impl<N> Fault<N> {
                 Some((|effects| effects.partitioned, "no message was stopped"))
             }
             Fault::Clog { .. } => Some((|effects| effects.held, "no message was held")),
+            Fault::Dns { .. } => Some((|effects| effects.dns_faulted, "no lookup was affected")),
             Fault::Pause(_) => Some((|effects| effects.stalled, "no task was ready on the nodes")),
             Fault::Preempt(_) => Some((|effects| effects.preempted, "no thread of a program ran on the nodes")),
             // No counter shows a change of latency or bandwidth.
@@ -464,6 +505,7 @@ impl Fault<Vec<NodeId>> {
             Fault::Crash(nodes)
             | Fault::Kill(nodes)
             | Fault::Terminate(nodes)
+            | Fault::Readdress(nodes)
             | Fault::Wipe(nodes)
             | Fault::AbortJournal(nodes) => nodes,
             _ => &[],
@@ -487,6 +529,7 @@ impl Fault<Vec<NodeId>> {
             Fault::Crash(nodes)
             | Fault::Kill(nodes)
             | Fault::Terminate(nodes)
+            | Fault::Readdress(nodes)
             | Fault::CrashRestart(nodes)
             | Fault::Wipe(nodes)
             | Fault::AbortJournal(nodes)

@@ -3,6 +3,7 @@
 
 pub mod assertion;
 pub mod coverage;
+pub mod errnos;
 pub mod event;
 mod export;
 pub mod families;

@@ -4,8 +4,8 @@
 //! in [`Interception::matched`] while the listener runs, and goes on afterwards unless a fault has taken it.
 //!
 //! On a TCP connection, a message is the bytes that one write has handed to the socket. It counts as delivered when the
-//! segment with its first byte arrives. TCP neither loses nor repeats data, so the only fault there is a delay, which
-//! holds back all later data of that direction too.
+//! segment with its first byte arrives. TCP neither loses nor repeats data, so the only faults there are a reset, and a
+//! delay, which holds back all later data of that direction too.
 
 use std::collections::BTreeMap;
 use std::task::Waker;
@@ -136,7 +136,10 @@ impl World {
                 }
             }
             (Matched::Write(position, _), MessageFault::Delay) => Withheld::Stream(position, Vec::new()),
-            (Matched::Write(..), _) => unreachable!("the injector skips the faults that TCP would mask"),
+            (Matched::Write(StreamPosition { from, to, .. }, _), MessageFault::Reset) => {
+                return self.reset_connections(self.connections(&|a, b| (a, b) == (from, to)));
+            }
+            _ => unreachable!("the injector skips the faults that do not fit the protocol"),
         };
         self.interception().withheld.insert(id, withheld);
     }
@@ -231,7 +234,7 @@ pub(crate) fn announce_write(node: NodeId, socket: SocketId, bytes: &[u8]) {
             (socket.local, socket.peer(), socket.end_of_written())
         });
         let peer = peer.ok()?;
-        let to = NodeId::with_ip(peer.ip()).unwrap_or(node).port(peer.port());
+        let to = world.node_at(peer.ip()).unwrap_or(node).port(peer.port());
         let position = StreamPosition { from: node.port(local.port()), to, sequence: end - bytes.len() as u64 };
         if world.listeners.watch.deliveries {
             world.interception().undelivered.insert(position, write.clone());

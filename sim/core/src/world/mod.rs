@@ -10,6 +10,7 @@
 //! | `progress`, `profile` | the signs of life that a watchdog reads, and where the CPU time goes |
 //! | `nodes`, `lifecycle` | nodes and groups; boots and crashes |
 //! | `network`, `transport`, `disks` | the devices, connected to schedule, counters, digest and trace |
+//! | `addresses` | the addresses of nodes, and the faults of their name servers |
 //! | `events`, `log` | dispatch of events to listeners, and of log lines to the trace |
 //! | `occurrences`, `interception` | what triggers see besides events, and the faults that act on one message |
 //! | `outputs` | the messages and results after which crash states are taken |
@@ -37,6 +38,7 @@
 //! - *Wakers are safe anywhere*: on another thread and after the run they do nothing.
 //! - *Everything is dropped at the end of a run.*
 
+mod addresses;
 pub(crate) mod caller;
 mod context;
 mod disks;
@@ -63,6 +65,7 @@ mod runaway;
 mod transport;
 mod waker;
 
+pub use addresses::DnsAnswer;
 pub use context::{Passthrough, try_with, with};
 pub(crate) use context::{context, enter, with_if_released};
 pub(crate) use disks::announce_disk_change;
@@ -89,11 +92,13 @@ use crate::devices::disk::DiskConfig;
 use crate::devices::net::{LinkConfig, Net};
 use crate::kernel::{CpuModel, Kernel, LIVELOCK_POLLS, Policy, PreemptionPlan, Preemptions};
 use crate::observation::coverage::Coverage;
+use crate::observation::errnos::EnteredCall;
 use crate::observation::history::History;
 use crate::observation::listeners::Listeners;
 use crate::observation::probe::Probes;
 use crate::trace::Payload;
 use crate::trace::record::{Kind, Recorder};
+use addresses::AddressPool;
 use disks::Disks;
 use drive::StdClock;
 use failures::Failures;
@@ -174,6 +179,7 @@ pub struct World {
     /// The links, and the messages on them.
     pub net: Net,
     transport: Transport,
+    addresses: AddressPool,
     /// Present if a trigger waits for a message.
     interception: Option<Box<Interception>>,
     /// The disk of each node.
@@ -207,6 +213,8 @@ pub struct World {
 pub struct Faults {
     /// The number of faults applied so far, which is the id of the latest fault.
     pub injected: u32,
+    /// The system call whose entry is being announced.
+    pub call: Option<EnteredCall>,
     /// The coordinates (poll, observation) of the next frozen fault that fires in the middle of a poll.
     pub next_exact: Option<(u64, u32)>,
     /// The number of observations in the current poll, which is the second of those coordinates.
@@ -242,6 +250,7 @@ impl World {
             nodes: Vec::new(),
             groups: Vec::new(),
             net: Net::new(config.seed, config.network),
+            addresses: AddressPool::default(),
             transport: Transport::new(config.policy),
             interception: None,
             disks,

@@ -3,12 +3,12 @@
 use std::any::Any;
 use std::rc::{Rc, Weak};
 
-use super::World;
 use super::transport::NetStack;
+use super::{DnsAnswer, World};
 use crate::base::collections::Map;
 use crate::base::seed::{Key, Purpose};
 use crate::base::wait_queue::{ANY, WaitQueue};
-use crate::base::{GroupId, NodeId};
+use crate::base::{GroupId, HostNumber, NodeId};
 use crate::devices::disk::Disk;
 use crate::devices::net::Sockets;
 use crate::kernel::BoxFuture;
@@ -62,6 +62,11 @@ pub struct Node {
     pub allows_panics: bool,
     /// Why a supervisor has last had to restart it.
     pub last_exit: Option<String>,
+    /// Its present address, and the one before if it has had another.
+    pub host: HostNumber,
+    pub former_host: Option<HostNumber>,
+    /// The active faults of its name server, by their ids. The latest one decides.
+    pub dns_faults: Map<u32, DnsAnswer>,
     pub sockets: Sockets,
     pub net_stack: NetStack,
     /// The number of TCP connections that its code has accepted on each port, in all incarnations.
@@ -126,6 +131,9 @@ impl World {
             is_supervised: false,
             allows_panics: false,
             last_exit: None,
+            host: HostNumber::first_of(id),
+            former_host: None,
+            dns_faults: Map::new(),
             sockets: Sockets::default(),
             net_stack: NetStack::default(),
             accepted: Map::new(),

@@ -7,7 +7,7 @@ use crate::base::seed::{Draw, Key, Purpose, Seed};
 use crate::base::slab::Id;
 use crate::base::{Addr, Errno, NodeId};
 use crate::devices::net::ip::{self, IpHeader};
-use crate::devices::net::tcp::{Context, Header, NEVER, Outbox, Outgoing, SocketId, Stack};
+use crate::devices::net::tcp::{Context, Header, NEVER, Outbox, Outgoing, Socket, SocketId, Stack};
 use crate::devices::net::udp::Queued;
 use crate::devices::net::{Loss, Message, Packet};
 use crate::kernel::{Policy, TimerId};
@@ -33,6 +33,12 @@ pub struct NetStack {
     pub(super) is_on: bool,
     /// Created at the first use.
     tcp: Option<Box<Tcp>>,
+}
+
+/// One end of a TCP connection.
+pub struct ConnectionEnd {
+    node: NodeId,
+    socket: SocketId,
 }
 
 struct Tcp {
@@ -90,14 +96,14 @@ impl World {
     #[cold]
     fn start_tcp(&mut self, node: NodeId) {
         let key = self.net.seed().key(Purpose::Transport, &self.nodes[node.index()].name);
-        let stack = Stack::new(node, key.draw(u64::MAX, self.kernel.incarnation(node).into()));
+        let stack = Stack::new(self.node(node).host, key.draw(u64::MAX, self.kernel.incarnation(node).into()));
         self.node(node).net_stack.tcp = Some(Box::new(Tcp { stack, key, alarms: Vec::new() }));
     }
 
     fn send_segments(&mut self, node: NodeId) {
         let mut segments = std::mem::take(&mut self.transport.outbox.segments);
         for Outgoing { from_port, to, bytes, delay, cause } in segments.drain(..) {
-            let to = NodeId::with_ip(to.ip()).unwrap_or(node).port(to.port());
+            let to = self.node_at(to.ip()).unwrap_or(node).port(to.port());
             self.note_cause(cause);
             let mut message = self.new_packet(Packet::Tcp, node.port(from_port), to, bytes);
             self.record_send(&mut message);
@@ -144,6 +150,33 @@ impl World {
         }
     }
 
+    /// Both ends of the TCP connections whose addresses satisfy `is_wanted` in either order.
+    pub(super) fn connections(&self, is_wanted: &dyn Fn(Addr, Addr) -> bool) -> Vec<ConnectionEnd> {
+        let mut ends = Vec::new();
+        for node in &self.nodes {
+            for (socket, port, peer) in node.net_stack.tcp.iter().flat_map(|tcp| tcp.stack.connected()) {
+                let (local, remote) =
+                    (node.id.port(port), self.node_at(peer.ip()).unwrap_or(node.id).port(peer.port()));
+                if is_wanted(local, remote) || is_wanted(remote, local) {
+                    ends.push(ConnectionEnd { node: node.id, socket });
+                }
+            }
+        }
+        ends
+    }
+
+    /// Both ends of the TCP connections between two sets of nodes. Those within one node do not count.
+    pub fn connections_between(&self, from: &[NodeId], to: &[NodeId]) -> Vec<ConnectionEnd> {
+        self.connections(&|a, b| a.node != b.node && from.contains(&a.node) && to.contains(&b.node))
+    }
+
+    /// Lets each end receive a reset now, as from a firewall between them. The data in flight then finds no socket.
+    pub(crate) fn reset_connections(&mut self, ends: Vec<ConnectionEnd>) {
+        for ConnectionEnd { node, socket } in ends {
+            self.tcp(node, |stack, cx| stack.with(socket, cx, Socket::receive_reset));
+        }
+    }
+
     /// The node forgets its memory and its connections without telling its peers, and is silent until it boots.
     pub(super) fn power_off(&mut self, node: NodeId) {
         self.node(node).tmpfs = None;
@@ -162,7 +195,7 @@ impl World {
             let ip = if is_own { bound } else { ip::localhost(if bound.is_ipv4() { bound } else { to.ip() }) };
             return Ok(SocketAddr::new(ip, to.port()));
         }
-        let is_node = NodeId::with_ip(to.ip()).is_some_and(|peer| peer.index() < self.nodes.len());
+        let is_node = self.node_at(to.ip()).is_some();
         let is_reachable = is_node || to.ip().is_loopback() && !ip::is_broadcast(to.ip());
         if is_reachable { Ok(to) } else { Err(Errno(libc::ENETUNREACH)) }
     }
@@ -172,7 +205,7 @@ impl World {
     pub(crate) fn receivers(&self, node: NodeId, header: &IpHeader) -> Vec<NodeId> {
         let IpHeader { source, destination, ttl, .. } = *header;
         if !ip::is_group(destination) {
-            return vec![NodeId::with_ip(destination).unwrap_or(node)];
+            return vec![self.node_at(destination).unwrap_or(node)];
         }
         let stays = source.is_loopback() || destination.is_loopback() || ttl == 0;
         let reached = self.nodes.iter().filter(|other| other.id == node || !stays);
@@ -230,7 +263,8 @@ impl World {
     pub(super) fn pass_to_udp(&mut self, mut message: Message, arrival: Option<RecordId>) {
         let (from, to) = addresses(&message);
         let receivers = self.nodes[message.to.node.index()].sockets.udp_receivers(from, to);
-        if receivers.is_empty() {
+        let is_own = |ip| ip::is_group(ip) || ip::is_local(self.nodes[message.to.node.index()].host, ip);
+        if receivers.is_empty() || message.header.is_some() && !is_own(to.ip()) {
             return self.refuse_datagram(&message, Loss::NotBound);
         }
         let copies = std::iter::repeat_n(std::mem::take(&mut message.payload), receivers.len());

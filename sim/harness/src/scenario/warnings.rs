@@ -230,6 +230,7 @@ impl Linter<'_, '_> {
                     .label("nothing is undone after this time")
                     .help(match all[0].name() {
                         "bit_rot" | "bad_sectors" => "remove it; the damage remains until the sector is written again",
+                        "errno" | "reset" => "remove it, and repeat the fault with `times` or `every`",
                         "message" => "remove it, or use `delay`, which holds the message back for this time",
                         _ => "remove it, or use `crash`, which keeps the nodes down for this time",
                     })
@@ -263,6 +264,7 @@ impl Linter<'_, '_> {
             Fault::Crash(targets)
             | Fault::Kill(targets)
             | Fault::Terminate(targets)
+            | Fault::Readdress(targets)
             | Fault::Wipe(targets)
             | Fault::AbortJournal(targets) => {
                 self.budget(fault.name(), targets, within);
@@ -274,7 +276,10 @@ impl Linter<'_, '_> {
             | Fault::Reconfigure { nodes: targets, .. } => {
                 self.client_loss(fault.name(), targets, within);
             }
-            Fault::OneWay { from, to, .. } | Fault::Clog { from, to } | Fault::Link { from, to, .. } => {
+            Fault::OneWay { from, to, .. }
+            | Fault::Clog { from, to }
+            | Fault::Link { from, to, .. }
+            | Fault::Reset { from, to } => {
                 let same = match (self.cluster.fixed(from), self.cluster.fixed(to)) {
                     (Some(from), Some(to)) => from.len() == 1 && from == to,
                     _ => false,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use seedbed_core::base::NodeId;
 use seedbed_core::fault::Fault;
+use seedbed_core::observation::errnos::Circumstance;
 use seedbed_core::world;
 
 #[derive(Clone, Copy, Default)]
@@ -89,6 +90,11 @@ pub(crate) fn note_fault(fault: &Fault<Vec<NodeId>>, has_active: bool) {
         Fault::Disk { nodes, set, .. } => {
             let errors = [set.read_error, set.write_error, set.sync_error, set.corrupt_read];
             if errors.into_iter().flatten().any(|chance| chance > 0.0) { nodes } else { fault.damages() }
+        }
+        Fault::Errno(_) => {
+            let call = world::with(|world| world.faults.call.clone());
+            let node = call.filter(|call| call.circumstances.contains(&Circumstance::OnDisk)).map(|call| call.node);
+            return WITH_DISK_FAULTS.with_borrow_mut(|known| known.extend(node));
         }
         // An empty disk is no excuse.
         Fault::Wipe(_) => return,

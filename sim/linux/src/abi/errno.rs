@@ -34,3 +34,8 @@ pub(crate) fn describe(Errno(number): Errno) -> String {
         None => format!("error {number}"),
     }
 }
+
+/// The error with a name such as `ENOENT`.
+pub(crate) fn named(name: &str) -> Option<Errno> {
+    (1..=libc::EHWPOISON).find(|&number| ::syscalls::Errno::new(number).name() == Some(name)).map(Errno)
+}

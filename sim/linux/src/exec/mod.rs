@@ -4,12 +4,14 @@
 //! |---|---|
 //! | `run` | the loop that resumes a thread and handles its traps |
 //! | `interpreters` | switches the threads of an interpreter between bytecodes |
+//! | `errno` | the calls that the fault `errno` fails |
 //! | `occurrences` | announces system calls and functions to the triggers of faults |
 //! | `preempt` | suspends a thread while the fault `preempt` lasts |
 //! | `polling` | distinguishes a thread that busy-waits from one that computes |
 //! | `slices` | the time slices of a thread, and the virtual time that they take |
 //! | `user` | looks up the user that a program is started as |
 
+mod errno;
 mod interpreters;
 mod occurrences;
 mod polling;

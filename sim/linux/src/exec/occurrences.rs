@@ -7,8 +7,8 @@ use seedbed_core::observation::families::family_of;
 use seedbed_core::observation::occurrence::{Occurrence, SeenCall};
 use seedbed_core::world;
 
-use super::preempt;
 use super::slices::Slices;
+use super::{errno, preempt};
 use crate::abi::{Fd, Ptr, Sysno};
 use crate::fd::Object;
 use crate::paths::PathArg;
@@ -97,6 +97,33 @@ fn operands(thread: &Thread, call: Sysno, args: [usize; 6], descriptor: Option<F
 pub(super) async fn announce(thread: &Thread, occurrence: Occurrence<'_>, slices: &mut Slices) {
     let (node, faults_before) = world::with(|world| (world.kernel.here(), world.faults.injected));
     world::announce_occurrence(node, occurrence);
+    obey_faults(thread, faults_before, slices).await;
+}
+
+/// Announces the entry of a call as each of the `watched` ones, until the process dies. Returns the name of the error
+/// that a fault has chosen for the call.
+pub(super) async fn announce_entry(
+    thread: &Thread,
+    call: Sysno,
+    args: [usize; 6],
+    watched: &[SeenCall],
+    slices: &mut Slices,
+) -> Option<String> {
+    let mut entered = Some(errno::describe(thread, call, args));
+    for seen in watched {
+        let (node, faults_before) = world::with(|world| (world.kernel.here(), world.faults.injected));
+        world::with(|world| world.faults.call = entered);
+        world::announce_occurrence(node, Occurrence::SyscallEntry(seen));
+        entered = world::with(|world| world.faults.call.take());
+        obey_faults(thread, faults_before, slices).await;
+        if thread.task.has_exited() || thread.process.is_dying() {
+            break;
+        }
+    }
+    entered?.error
+}
+
+async fn obey_faults(thread: &Thread, faults_before: u32, slices: &mut Slices) {
     let (is_alive, faults) = world::with(|world| (world.kernel.current.alive, world.faults.injected));
     if !is_alive {
         pending::<()>().await;

@@ -18,7 +18,7 @@ use seedbed_core::world::{self, fatal};
 
 use super::polling::CallEffect;
 use super::slices::Slices;
-use super::{interpreters, occurrences, preempt};
+use super::{errno, interpreters, occurrences, preempt};
 use crate::abi::errno::ENOSYS;
 use crate::abi::{Result, Sysno};
 use crate::binfmt::watched_functions;
@@ -293,8 +293,9 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices, wa
     }
 
     let watched = if watches_calls { occurrences::watched_calls(thread, call, args) } else { Vec::new() };
-    for seen in &watched {
-        occurrences::announce(thread, Occurrence::SyscallEntry(seen), slices).await;
+    let mut error = None;
+    if !watched.is_empty() {
+        error = occurrences::announce_entry(thread, call, args, &watched, slices).await;
         // A fault that has killed the process here must also prevent the call.
         if thread.task.has_exited() || thread.process.is_dying() {
             return;
@@ -305,7 +306,10 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices, wa
     progress::switch_to(Work::Trap(Some(call.name())));
     slices.has_read_clock = matches!(call, Sysno::clock_gettime | Sysno::gettimeofday);
     let observed = if thread.process.inotify.is_empty() { None } else { Observed::before(thread, call, args) };
-    let result = dispatch(thread, call, args).await;
+    let result = match error {
+        None => dispatch(thread, call, args).await,
+        Some(name) => Box::pin(errno::fail(thread, call, args, &name)).await,
+    };
     if let (Some(observed), Ok(result)) = (observed, result) {
         observed.report(thread, result);
     }

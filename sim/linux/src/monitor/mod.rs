@@ -29,7 +29,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed_core::base::{NodeId, Time};
-use seedbed_core::world::RunningProgram;
+use seedbed_core::world::{self, RunningProgram};
 
 use crate::abi::signal::{SigInfo, set_of};
 use crate::abi::socket::Address;
@@ -120,7 +120,8 @@ fn describe(process: &Process, node: NodeId) -> String {
         _ => None,
     });
     for (Fd(number), peer) in peers.take(MAX_LISTED) {
-        let name = NodeId::with_ip(peer.ip().to_canonical()).map(|node| format!("{}:{}", node.name(), peer.port()));
+        let node = world::with(|world| world.node_at(peer.ip().to_canonical()));
+        let name = node.map(|node| format!("{}:{}", node.name(), peer.port()));
         _ = write!(text, "\n  descriptor {number} is connected to {}", name.unwrap_or_else(|| peer.to_string()));
     }
     text

@@ -20,7 +20,8 @@ mod triggers;
 mod vacuous;
 mod writes;
 
-/// The names of the faults that act on native nodes. The tests of programs have the two that need one.
+/// The names of the faults that act on native nodes. The tests of programs have the others.
 fn native_faults() -> std::collections::BTreeSet<&'static str> {
-    seedbed::fault::Fault::<()>::NAMES.into_iter().filter(|name| !["kill_process", "preempt"].contains(name)).collect()
+    let of_programs = ["kill_process", "preempt", "readdress", "reset", "dns", "errno"];
+    seedbed::fault::Fault::<()>::NAMES.into_iter().filter(|name| !of_programs.contains(name)).collect()
 }

@@ -99,7 +99,7 @@ fn a_preemption_holds_one_thread_while_the_others_go_on() {
 }
 
 #[test]
-fn on_a_connection_a_write_can_only_be_delayed() {
+fn on_a_connection_a_write_can_be_delayed_but_not_dropped() {
     // The trace line of an operation begins with its time in seconds.
     let slowest_ms = |when: &str, fault: &str| {
         let trace = replay(when, fault, "--kind op").expect(Exit::Passed).out;
@@ -111,7 +111,7 @@ fn on_a_connection_a_write_can_only_be_delayed() {
         // The delay is longer than a retransmission timeout, so a retransmission must not pass it either.
         assert!((250..260).contains(&slowest_ms(when, "for = '250ms'\ndo.message = 'delay'")), "{when}");
         assert!(slowest_ms(when, "do.message = 'drop'") < 100, "{when}");
-        assert_has(&replay(when, "do.message = 'drop'", "").out, &["only `delay` is possible"]);
+        assert_has(&replay(when, "do.message = 'drop'", "").out, &["only `delay` and `reset` are possible"]);
     }
 }
 

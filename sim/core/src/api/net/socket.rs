@@ -158,6 +158,14 @@ impl Socket {
         })
     }
 
+    /// Ends a TCP connection, so that the next read or write fails with this error. The peer gets a reset.
+    pub fn break_with(&self, error: Errno) -> Result<(), Errno> {
+        self.on_stack(|stack, cx| {
+            stack.with(self.id.cast(), cx, |tcp, cx| tcp.break_with(error, cx));
+            Ok(())
+        })
+    }
+
     /// Returns the number of bytes that were taken. TCP ignores `to`.
     #[inline]
     pub fn send(&self, data: &[u8], to: Option<SocketAddr>) -> Result<usize, Errno> {

@@ -11,8 +11,9 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::socket::{Family, Protocol, Socket};
 use crate::base::wait_queue::{Events, IN, OUT};
-use crate::base::{Addr, Errno, NodeId};
+use crate::base::{Addr, Errno};
 use crate::devices::net::options::Setting;
+use crate::world;
 
 /// The backlog that tokio asks for.
 const BACKLOG: u32 = 128;
@@ -29,7 +30,7 @@ fn or_wait<T>(socket: &Socket, events: Events, cx: &Context<'_>, result: Result<
 
 /// A program on the same node may use a loopback address.
 fn addr_of(socket: &Socket, address: SocketAddr) -> Addr {
-    NodeId::with_ip(address.ip()).unwrap_or(socket.node()).port(address.port())
+    world::with(|world| world.node_at(address.ip())).unwrap_or(socket.node()).port(address.port())
 }
 
 /// A socket that listens for TCP connections. Dropping it resets any connections that have not been accepted yet.
@@ -113,7 +114,8 @@ impl TcpStream {
     /// Returns `ConnectionRefused` if the other node is powered on but nothing is listening, `TimedOut` if it does not
     /// respond for 131 s, and `NetworkUnreachable` if `to` is not a node of the cluster.
     pub async fn connect(to: Addr) -> io::Result<TcpStream> {
-        let (socket, to) = (Socket::new(Family::Ipv4, Protocol::Tcp), SocketAddr::new(to.node.ip().into(), to.port));
+        let (socket, to) =
+            (Socket::new(Family::Ipv4, Protocol::Tcp), SocketAddr::new(to.node.host().ip().into(), to.port));
         poll_fn(|cx| or_wait(&socket, OUT, cx, socket.connect(to))).await?;
         Ok(TcpStream(socket))
     }

@@ -7,7 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use super::options::{Options, Setting};
 use crate::base::seed::Draw;
-use crate::base::{Errno, NodeId};
+use crate::base::{Errno, HostNumber};
 
 /// The address of an IPv4 socket that is neither bound nor connected.
 pub(crate) const UNBOUND: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
@@ -60,8 +60,8 @@ pub(crate) fn localhost(like: IpAddr) -> IpAddr {
 }
 
 /// The address of a node in the family of another address.
-fn own(node: NodeId, like: IpAddr) -> IpAddr {
-    if like.is_ipv4() { node.ip().into() } else { node.ipv6().into() }
+fn own(host: HostNumber, like: IpAddr) -> IpAddr {
+    if like.is_ipv4() { host.ip().into() } else { host.ipv6().into() }
 }
 
 pub(crate) fn is_broadcast(ip: IpAddr) -> bool {
@@ -74,16 +74,16 @@ pub(crate) fn is_group(ip: IpAddr) -> bool {
 }
 
 /// Whether one of the node's two interfaces has this address.
-pub(crate) fn is_local(node: NodeId, ip: IpAddr) -> bool {
-    ip.is_loopback() || ip == own(node, ip)
+pub(crate) fn is_local(host: HostNumber, ip: IpAddr) -> bool {
+    ip.is_loopback() || ip == own(host, ip)
 }
 
 /// Checks that a socket with these options may bind an address.
-pub(super) fn check_bindable(node: NodeId, ip: IpAddr, options: &Options) -> Result<(), Errno> {
+pub(super) fn check_bindable(host: HostNumber, ip: IpAddr, options: &Options) -> Result<(), Errno> {
     if ip.is_ipv4() && options.is_on(Setting::Ipv6Only) {
         return Err(Errno(libc::EINVAL));
     }
-    let is_allowed = is_local(node, ip) || ip.is_unspecified() || is_group(ip) || options.is_on(Setting::FreeBind);
+    let is_allowed = is_local(host, ip) || ip.is_unspecified() || is_group(ip) || options.is_on(Setting::FreeBind);
     if is_allowed { Ok(()) } else { Err(Errno(libc::EADDRNOTAVAIL)) }
 }
 
@@ -99,7 +99,7 @@ pub(super) fn overlap(first: (IpAddr, &Options), second: (IpAddr, &Options)) -> 
 }
 
 /// The source address of packets to `to` from a socket of a node that is bound to `bound`.
-pub(crate) fn source(node: NodeId, bound: IpAddr, options: &Options, to: IpAddr) -> Result<IpAddr, Errno> {
+pub(crate) fn source(host: HostNumber, bound: IpAddr, options: &Options, to: IpAddr) -> Result<IpAddr, Errno> {
     let is_wildcard = bound.is_unspecified() || is_group(bound);
     if to.is_ipv4() && bound.is_ipv6() && (!is_wildcard || options.is_on(Setting::Ipv6Only)) {
         return Err(Errno(libc::ENETUNREACH));
@@ -108,12 +108,12 @@ pub(crate) fn source(node: NodeId, bound: IpAddr, options: &Options, to: IpAddr)
         return Err(Errno(libc::EAFNOSUPPORT));
     }
     if is_wildcard {
-        return Ok(if to.is_loopback() { localhost(to) } else { own(node, to) });
+        return Ok(if to.is_loopback() { localhost(to) } else { own(host, to) });
     }
-    if !is_local(node, bound) {
+    if !is_local(host, bound) {
         return Err(Errno(libc::ENETUNREACH));
     }
-    if bound.is_loopback() && !is_local(node, to) && !is_group(to) { Err(Errno(libc::EINVAL)) } else { Ok(bound) }
+    if bound.is_loopback() && !is_local(host, to) && !is_group(to) { Err(Errno(libc::EINVAL)) } else { Ok(bound) }
 }
 
 /// A unicast address of the simulation in 32 bits. Two addresses of one family never have the same number.
@@ -121,11 +121,11 @@ pub(crate) fn source(node: NodeId, bound: IpAddr, options: &Options, to: IpAddr)
 pub(super) fn pack(ip: IpAddr) -> u32 {
     match ip {
         IpAddr::V4(ip) => ip.to_bits(),
-        IpAddr::V6(_) => NodeId::with_ip(ip).map_or(Ipv4Addr::LOCALHOST, NodeId::ip).to_bits(),
+        IpAddr::V6(_) => HostNumber::of(ip).map_or(Ipv4Addr::LOCALHOST, HostNumber::ip).to_bits(),
     }
 }
 
 /// The IPv6 address that [`pack`] has turned into this number.
 pub(super) fn unpack_ipv6(bits: u32) -> IpAddr {
-    NodeId::with_ip(Ipv4Addr::from_bits(bits).into()).map_or(Ipv6Addr::LOCALHOST, NodeId::ipv6).into()
+    HostNumber::of(Ipv4Addr::from_bits(bits).into()).map_or(Ipv6Addr::LOCALHOST, HostNumber::ipv6).into()
 }

@@ -114,6 +114,8 @@ pub enum MessageFault {
     Duplicate,
     /// As `duplicate`, but the copy follows earlier if the receiver restarts: as soon as it has opened its port again.
     DuplicateAfterBoot,
+    /// The TCP connection of the message is reset at both ends, so the message is lost.
+    Reset,
 }
 
 impl MessageFault {
@@ -124,6 +126,7 @@ impl MessageFault {
             MessageFault::Delay => "delay",
             MessageFault::Duplicate => "duplicate",
             MessageFault::DuplicateAfterBoot => "duplicate_after_boot",
+            MessageFault::Reset => "reset",
         }
     }
 }

@@ -11,7 +11,7 @@ use super::sockets::Sockets;
 use crate::base::seed::Draw;
 use crate::base::slab::Id;
 use crate::base::wait_queue::{ANY, ERR, Events, HUP, IN, OUT, RDHUP, WaitQueue};
-use crate::base::{Errno, NodeId};
+use crate::base::{Errno, HostNumber};
 use crate::trace::RecordId;
 
 /// `net.core.rmem_default` and `wmem_default`.
@@ -108,12 +108,12 @@ impl Udp {
             | when(self.is_read_shut && self.is_write_shut, HUP)
     }
 
-    /// The header of a datagram from this socket, which belongs to `node`.
-    pub(crate) fn header_to(&self, node: NodeId, destination: IpAddr) -> Result<IpHeader, Errno> {
+    /// The header of a datagram from this socket, which belongs to `host`.
+    pub(crate) fn header_to(&self, host: HostNumber, destination: IpAddr) -> Result<IpHeader, Errno> {
         if ip::is_broadcast(destination) && !self.options.is_on(Setting::Broadcast) {
             return Err(Errno(libc::EACCES));
         }
-        let mut source = ip::source(node, self.local.ip(), &self.options, destination)?;
+        let mut source = ip::source(host, self.local.ip(), &self.options, destination)?;
         if destination.is_multicast() && self.multicasts_on_loopback(destination) {
             source = ip::localhost(destination);
         }
@@ -247,9 +247,9 @@ impl Sockets {
     }
 
     /// Binds a socket of a node. The draw picks an ephemeral port.
-    pub(crate) fn bind_udp(&mut self, id: Id<Udp>, node: NodeId, to: SocketAddr, draw: Draw) -> Result<(), Errno> {
+    pub(crate) fn bind_udp(&mut self, id: Id<Udp>, host: HostNumber, to: SocketAddr, draw: Draw) -> Result<(), Errno> {
         let Udp { options, local, .. } = *self.udp(id);
-        ip::check_bindable(node, to.ip(), &options)?;
+        ip::check_bindable(host, to.ip(), &options)?;
         if local.port() != 0 {
             return Err(Errno(libc::EINVAL));
         }

@@ -5,6 +5,7 @@ use seedbed_core::base::collections::Set;
 use seedbed_core::base::seed::Draw;
 use seedbed_core::fault::nemesis::shuffled;
 use seedbed_core::fault::{Fault, MessageFault};
+use seedbed_core::observation::errnos::errnos_of;
 use seedbed_core::world::{self, World, guarded};
 
 use super::{Injector, id};
@@ -77,11 +78,18 @@ impl Injector {
             Fault::Partition { .. } => Ok(fault),
             Fault::Message(effect) => match world::with(|world| world.faulted_message(None)) {
                 None => Err("an earlier rule had taken the message".to_owned()),
-                Some(message) if message.is_on_tcp && *effect != MessageFault::Delay => {
-                    Err("the message was on a TCP connection, where only `delay` is possible".to_owned())
+                Some(message) if message.is_on_tcp && !matches!(effect, MessageFault::Delay | MessageFault::Reset) => {
+                    Err("the message was on a TCP connection, where only `delay` and `reset` are possible".to_owned())
+                }
+                Some(message) if !message.is_on_tcp && *effect == MessageFault::Reset => {
+                    Err("the message was a datagram, which has no connection to reset".to_owned())
                 }
                 Some(_) => Ok(fault),
             },
+            Fault::Errno(errno) => check_errno(errno).map(|()| fault),
+            Fault::Reset { from, to } if world::with(|world| world.connections_between(from, to).is_empty()) => {
+                Err(unmatched.unwrap_or_else(|| "there was no TCP connection between the nodes".to_owned()))
+            }
             Fault::Action { on, .. } if self.operator(on.as_deref()).is_none() => {
                 Err("no eligible operator was up".to_owned())
             }
@@ -188,6 +196,7 @@ pub(super) fn hits(fault: Fault<Vec<NodeId>>) -> Result<Fault<Vec<NodeId>>, Stri
         }
         Fault::Crash(nodes) => Fault::Crash(powered(nodes)),
         Fault::Kill(nodes) => Fault::Kill(up(nodes)),
+        Fault::Readdress(nodes) => Fault::Readdress(up(nodes)),
         Fault::Terminate(nodes) => Fault::Terminate(up(nodes)),
         Fault::KillProcess { mut nodes, matching } => {
             nodes.retain(|&node| !world::server_processes(node, matching.as_deref()).is_empty());
@@ -214,4 +223,12 @@ pub(super) fn hits(fault: Fault<Vec<NodeId>>) -> Result<Fault<Vec<NodeId>>, Stri
         [one] => format!("{one} was down"),
         many => format!("{} were down", many.join(", ")),
     })
+}
+
+/// Checks that the system call which is being announced can fail with this error.
+fn check_errno(errno: &str) -> Result<(), String> {
+    let call = world::with(|world| world.faults.call.clone()).filter(|call| call.error.is_none());
+    let call = call.ok_or("an earlier rule had failed the call")?;
+    let is_possible = errnos_of(call.name, &|needed| call.circumstances.contains(needed)).contains(&errno);
+    if is_possible { Ok(()) } else { Err(format!("`{}` could not return {errno} for that file or socket", call.name)) }
 }

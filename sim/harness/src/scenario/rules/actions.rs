@@ -6,6 +6,7 @@ use seedbed_core::api::net::LinkConfig;
 use seedbed_core::base::Time;
 use seedbed_core::devices::disk::{DiskConfig, DiskPatch};
 use seedbed_core::fault::{Fault, MAX_DRIFT_PPM, MIN_DRIFT_PPM, Nemesis};
+use seedbed_core::observation::errnos::errnos_of;
 
 use super::Rules;
 use crate::scenario::locate::Item;
@@ -41,6 +42,7 @@ impl Rules<'_> {
             }
             match what {
                 What::Fault(Fault::Message(_)) => self.message(rule, &span),
+                What::Fault(Fault::Errno(errno)) => self.errno(errno, rule, &span),
                 What::Fault(fault) => self.fault(fault, &span),
                 What::Nemesis(nemesis) => self.nemesis(nemesis, rule, &span),
             }
@@ -55,6 +57,25 @@ impl Rules<'_> {
         } else if rule.delay > Time::ZERO {
             let help = "remove `delay`; `for` says how long the message or its copy is held back";
             self.report("`message` with `delay`", key, "the message is gone by then", help);
+        }
+    }
+
+    fn errno(&mut self, errno: &str, rule: &FaultRule, within: &Range<usize>) {
+        let key = self.places.of_item(Item::Key("errno"), within);
+        let Some(call) = rule.when.as_ref().and_then(|when| when.get_ref().syscall_entry.as_ref()) else {
+            let help = "it fails the call that triggers the rule, for example: when = { syscall_entry = \"rename\" }";
+            return self.report("`errno` without a system call", key, "expected `syscall_entry` in `when`", help);
+        };
+        let possible = errnos_of(call, &|_| true);
+        if rule.delay > Time::ZERO {
+            self.report("`errno` with `delay`", key, "the call has returned by then", "remove `delay`");
+        } else if !possible.contains(&errno) {
+            let label = match possible[..] {
+                [] => "expected a call that can fail, such as `open`, `write` or `connect`".to_owned(),
+                _ => format!("expected one of {}", possible.join(", ")),
+            };
+            let help = "choose an error that Linux could return there to a correct program";
+            self.report(format!("`errno` cannot fail `{call}` with `{errno}`"), key, label, help);
         }
     }
 

@@ -52,7 +52,11 @@ fn every_fault_has_an_example() {
     for code in inline {
         // A swizzle needs a duration.
         let lasts = if code.contains("swizzle") { "for = \"2s\"\n" } else { "" };
-        let trigger = if code.contains("message") { "when.sent = \".*\"" } else { "at = \"1s\"" };
+        let trigger = match code.split(' ').nth(3) {
+            Some("message") => "when.sent = \".*\"",
+            Some("errno") => "when.syscall_entry = \"rename\"",
+            _ => "at = \"1s\"",
+        };
         scenario(&format!("{HEADER}[[fault]]\n{trigger}\n{lasts}{code}\n"));
     }
 }

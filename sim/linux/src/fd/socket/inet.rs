@@ -143,7 +143,7 @@ impl InetSocket {
         };
         add(Setting::Ipv6ReceivePacketInfo, libc::IPV6_PKTINFO, &[&mapped.octets(), interface.as_bytes()]);
         if let IpAddr::V4(destination) = header.destination {
-            let local = if destination.is_loopback() { destination } else { node::this().ip() };
+            let local = if destination.is_loopback() { destination } else { node::this().host().ip() };
             let information = [interface.as_bytes(), &local.octets(), &destination.octets()];
             add(Setting::ReceivePacketInfo, libc::IP_PKTINFO, &information);
             add(Setting::ReceiveTimeToLive, libc::IP_TTL, &[ttl.as_bytes()]);
@@ -221,7 +221,10 @@ impl InetSocket {
             Ok(LOOPBACK_INDEX) => Ipv4Addr::LOCALHOST,
             _ => Ipv4Addr::from(bytes_at::<4>(value, 4).or(bytes_at(value, 0))?),
         };
-        require(address.is_unspecified() || address.is_loopback() || address == node::this().ip(), EADDRNOTAVAIL)?;
+        require(
+            address.is_unspecified() || address.is_loopback() || address == node::this().host().ip(),
+            EADDRNOTAVAIL,
+        )?;
         self.0.set(Setting::MulticastInterface, i32::from_ne_bytes(address.octets()))
     }
 }

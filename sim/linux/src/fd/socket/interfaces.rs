@@ -26,8 +26,8 @@ pub(crate) const ETHERNET_INDEX: i32 = 2;
 
 /// The interfaces of the running node.
 pub(crate) fn all() -> [Interface; 2] {
-    let node = node::this();
-    let [a, b, c, d] = node.ip().octets();
+    let host = node::this().host();
+    let [a, b, c, d] = host.ip().octets();
     let loopback = Interface {
         index: LOOPBACK_INDEX,
         name: "lo",
@@ -47,8 +47,8 @@ pub(crate) fn all() -> [Interface; 2] {
         // The first byte marks an address as locally administered.
         hardware_address: [2, 0, a, b, c, d],
         mtu: 1500,
-        ipv4: (node.ip(), 16),
-        ipv6: (node.ipv6(), 64),
+        ipv4: (host.ip(), 16),
+        ipv6: (host.ipv6(), 64),
         broadcast: Some(CLUSTER_BROADCAST),
     };
     [loopback, ethernet]

@@ -1,7 +1,7 @@
 //! The name server that `/etc/resolv.conf` names (RFC 1035). It knows the nodes and their roles.
 //!
-//! As with systemd-resolved or Docker, each node has its own on loopback, so no fault of the network affects it. It is
-//! a task of the node, and starts when a program first sends to it.
+//! As with systemd-resolved or Docker, each node has its own on loopback, so only the fault `dns` affects it. It is a
+//! task of the node, and starts when a program first sends to it.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +13,8 @@ use seedbed_core::api::net::socket::{Family, Protocol, Socket};
 use seedbed_core::api::{node, task};
 use seedbed_core::base::NodeId;
 use seedbed_core::base::wait_queue::{Events, IN, OUT};
-use seedbed_core::world;
+use seedbed_core::trace::Kind;
+use seedbed_core::world::{self, DnsAnswer};
 
 use crate::abi::Result;
 use crate::abi::errno::EAGAIN;
@@ -42,10 +43,14 @@ const AUTHORITATIVE: u16 = 0x0400;
 const TRUNCATED: u16 = 0x0200;
 const RECURSION_DESIRED: u16 = 0x0100;
 const RECURSION_AVAILABLE: u16 = 0x0080;
+const SERVER_FAILURE: u16 = 2;
 const NAME_ERROR: u16 = 3;
 
 /// The bits that mark a name as a pointer to an offset in the message: see section 4.1.4 of RFC 1035.
 const POINTER: u16 = 0xC000;
+
+/// The type and the data of a resource record.
+type Record = (u16, Vec<u8>);
 
 seedbed_core::node_local! {
     static IS_STARTED: Cell<bool> = Cell::new(false);
@@ -110,16 +115,16 @@ async fn serve_datagrams(socket: Socket) {
     }
 }
 
-/// Answers the queries of a TCP connection, until it ends or a query is malformed. Two bytes of length precede each
-/// message.
+/// Answers the queries of a TCP connection, until it ends. Two bytes of length precede each message.
 async fn serve_connection(socket: Socket) -> Option<()> {
     let mut input = Vec::new();
     while until_ready(&socket, IN, || socket.recv(MAX_MESSAGE, false, &mut input)).await.ok()?.len > 0 {
         while let Some((len, rest)) = input.split_first_chunk()
             && let Some(query) = rest.get(..u16::from_be_bytes(*len).into())
         {
-            let response = respond(query, MAX_MESSAGE)?;
+            let response = respond(query, MAX_MESSAGE);
             input.drain(..len.len() + query.len());
+            let Some(response) = response else { continue };
             let mut output = [&(response.len() as u16).to_be_bytes(), &response[..]].concat();
             while !output.is_empty() {
                 let sent = until_ready(&socket, OUT, || socket.send(&output, None)).await.ok()?;
@@ -130,7 +135,7 @@ async fn serve_connection(socket: Socket) -> Option<()> {
     Some(())
 }
 
-/// The response to a query, of at most `limit` bytes. A malformed query gets none.
+/// The response to a query, of at most `limit` bytes. A malformed query gets none, and neither does a stalled one.
 fn respond(query: &[u8], limit: usize) -> Option<Vec<u8>> {
     let word = |at: usize| Some(u16::from_be_bytes(*query.get(at..)?.first_chunk()?));
     // The name in the question is a sequence of labels, each preceded by its length.
@@ -144,11 +149,8 @@ fn respond(query: &[u8], limit: usize) -> Option<Vec<u8>> {
     let wanted = word(at + 1)?;
     let question = query.get(HEADER..at + 5)?;
 
-    let known = records(&labels.join("."));
-    let mut flags = RESPONSE | AUTHORITATIVE | RECURSION_AVAILABLE | (word(2)? & RECURSION_DESIRED);
-    if known.is_empty() {
-        flags |= NAME_ERROR;
-    }
+    let (code, known) = look_up(&labels.join("."))?;
+    let mut flags = RESPONSE | AUTHORITATIVE | RECURSION_AVAILABLE | (word(2)? & RECURSION_DESIRED) | code;
 
     let mut answers = Vec::new();
     for (kind, data) in known.into_iter().filter(|(kind, _)| [*kind, ANY].contains(&wanted)) {
@@ -167,6 +169,23 @@ fn respond(query: &[u8], limit: usize) -> Option<Vec<u8>> {
     Some([&header[..], question, &answers.concat()].concat())
 }
 
+/// The response code and the records of a name, as the fault `dns` leaves them. A stalled lookup has neither.
+fn look_up(name: &str) -> Option<(u16, Vec<Record>)> {
+    let fault = world::with(|world| world.dns_fault());
+    let known = records(name, fault == Some(DnsAnswer::Stale));
+    let (outcome, effect) = match fault {
+        Some(DnsAnswer::Fail) => (Some((SERVER_FAILURE, Vec::new())), "fails"),
+        Some(DnsAnswer::Stall) => (None, "gets no answer"),
+        Some(DnsAnswer::Stale) if known != records(name, false) => (Some((0, known)), "returns an old address"),
+        _ => return Some((if known.is_empty() { NAME_ERROR } else { 0 }, known)),
+    };
+    world::with(|world| {
+        world.effects.dns_faulted += 1;
+        world.record(world.kernel.here(), Kind::Fault, |_| format!("the lookup of {} {effect}", name.escape_debug()));
+    });
+    outcome
+}
+
 /// A name in the wire format: each label is preceded by its length, and an empty label ends the name.
 fn encode_name(name: &str) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -179,7 +198,7 @@ fn encode_name(name: &str) -> Vec<u8> {
 
 /// The type and the data of each record of a name. As in `/etc/hosts`, a node has only its IPv4 address. The name of a
 /// role stands for all of its nodes, whether they are up or not.
-fn records(name: &str) -> Vec<(u16, Vec<u8>)> {
+fn records(name: &str, is_stale: bool) -> Vec<Record> {
     // A reverse lookup asks for a name such as `4.3.2.1.in-addr.arpa`, which stands for the address 1.2.3.4.
     let reversed = name.strip_suffix(".in-addr.arpa").and_then(|octets| octets.parse::<Ipv4Addr>().ok());
     let address = reversed.map(|reversed| Ipv4Addr::from_bits(reversed.to_bits().swap_bytes()));
@@ -193,8 +212,9 @@ fn records(name: &str) -> Vec<(u16, Vec<u8>)> {
     world::with(|world| {
         for node in &world.nodes {
             if is_name(&node.name) || aliased.as_ref().map_or(is_name(&node.role), |nodes| nodes.contains(&node.id)) {
-                records.push((A, node.id.ip().octets().to_vec()));
-            } else if address == Some(node.id.ip()) {
+                let host = node.former_host.filter(|_| is_stale).unwrap_or(node.host);
+                records.push((A, host.ip().octets().to_vec()));
+            } else if address == Some(node.host.ip()) {
                 records.push((PTR, encode_name(&node.name)));
             }
         }

@@ -41,11 +41,16 @@ pub(super) const FILES: &[Generated] = &[
 ];
 
 /// The name of a node stands for its IPv4 address only, so that a client reaches a server that has bound `0.0.0.0`.
+///
+/// Other nodes are left to the name server while that has a fault, and once their addresses have changed, because some
+/// resolvers read this file again only if its size differs.
 fn hosts() -> String {
     let mut text = "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n".to_owned();
     world::with(|world| {
         for node in &world.nodes {
-            _ = writeln!(text, "{} {}", node.id.ip(), node.name);
+            if node.id == world.kernel.here() || (node.former_host.is_none() && world.dns_fault().is_none()) {
+                _ = writeln!(text, "{} {}", node.host.ip(), node.name);
+            }
         }
     });
     text

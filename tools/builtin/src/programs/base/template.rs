@@ -243,7 +243,7 @@ impl Placeholder {
         let is_listed: &dyn Fn(&&Node) -> bool = match self.word.as_str() {
             "index" => return Ok(with_port(owner.index.to_string())),
             "name" => return Ok(with_port(owner.name.clone())),
-            "ip" => return Ok(with_port(owner.id.ip().to_string())),
+            "ip" => return Ok(with_port(owner.id.host().ip().to_string())),
             "nodes" => &|node| node.role == owner.role,
             "peers" => &|node| node.role == owner.role && node.id != owner.id,
             "servers" => &|node| node.role != CLIENT,

@@ -261,7 +261,7 @@ impl<'a> Session<'a> {
     fn resolve(&self, host: &str) -> Result<&'a Node, Problem> {
         // A host name is case-insensitive, and ends with a dot if it is fully qualified.
         let name = host.strip_suffix('.').unwrap_or(host);
-        let is_named = |node: &&Node| node.name.eq_ignore_ascii_case(name) || node.id.ip().to_string() == host;
+        let is_named = |node: &&Node| node.name.eq_ignore_ascii_case(name) || node.id.host().ip().to_string() == host;
         let node = self.params.nodes().iter().find(is_named);
         node.ok_or_else(|| Problem::NotSent(format!("expected the name or the address of a node, found `{host}`")))
     }

@@ -39,7 +39,8 @@ impl Socket {
 
     pub(super) fn bind_udp(&self, world: &mut World, address: SocketAddr) -> Result<(), Errno> {
         let draw = world.draw_port(self.node, self.id);
-        world.node(self.node).sockets.bind_udp(self.id.cast(), self.node, address, draw)?;
+        let node = world.node(self.node);
+        node.sockets.bind_udp(self.id.cast(), node.host, address, draw)?;
         world.note_open_port(self.node.port(address.port()));
         Ok(())
     }
@@ -53,7 +54,8 @@ impl Socket {
     fn route_udp(&self, world: &mut World, to: SocketAddr) -> Result<IpHeader, Errno> {
         let bound = self.udp(world).local.ip();
         let to = if ip::is_group(to.ip()) { to } else { world.route_to(bound, to)? };
-        self.udp(world).header_to(self.node, to.ip())
+        let host = world.node(self.node).host;
+        self.udp(world).header_to(host, to.ip())
     }
 
     pub(super) fn connect_udp(&self, world: &mut World, address: SocketAddr) -> Result<(), Errno> {
@@ -73,7 +75,8 @@ impl Socket {
         }
         let mut header = self.route_udp(world, to)?;
         if let Some(source) = options.source.filter(|source| source.is_ipv4() == to.is_ipv4()) {
-            header.source = ip::source(self.node, source, &self.udp(world).options, header.destination)?;
+            header.source =
+                ip::source(world.node(self.node).host, source, &self.udp(world).options, header.destination)?;
         }
         header.ttl = options.ttl.unwrap_or(header.ttl);
         header.tos = options.tos.unwrap_or(header.tos);

@@ -20,7 +20,7 @@ impl Stack {
 
     pub(crate) fn bind(&mut self, id: SocketId, address: SocketAddr, cx: &mut Context<'_>) -> Result<(), Errno> {
         let Socket { state, options, .. } = *self.socket(id);
-        ip::check_bindable(self.node, address.ip(), &options)?;
+        ip::check_bindable(self.host, address.ip(), &options)?;
         if state != State::Closed || self.bound.contains(&id) {
             return Err(Errno(libc::EINVAL));
         }
@@ -133,7 +133,7 @@ impl Stack {
 
     fn begin_handshake(&mut self, id: SocketId, to: SocketAddr, cx: &mut Context<'_>) -> Result<(), Errno> {
         let Socket { bound_to, options, .. } = *self.socket(id);
-        let ip = ip::source(self.node, bound_to.ip(), &options, to.ip())?;
+        let ip = ip::source(self.host, bound_to.ip(), &options, to.ip())?;
         let is_new = |port| !self.connections.contains_key(&pair(SocketAddr::new(ip, port), to));
         let port = match bound_to.port() {
             0 => ip::ephemeral_ports(self.next_port).find(|&port| is_new(port) && !self.is_bound(port)),

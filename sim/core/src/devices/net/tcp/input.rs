@@ -185,11 +185,7 @@ impl Socket {
             return true;
         }
         if header.has(RST) && (header.seq == next || has_ended && header.seq + 1 == next) {
-            match self.state {
-                State::TimeWait => self.state = State::Closed,
-                State::CloseWait => self.fail(libc::EPIPE, cx),
-                _ => self.fail(libc::ECONNRESET, cx),
-            }
+            self.receive_reset(cx);
         } else if end > header.seq {
             self.send_ack(cx);
         } else if (is_in_window || !header.has(RST)) && cx.now >= self.incoming.next_challenge {
@@ -197,6 +193,15 @@ impl Socket {
             self.send_ack(cx);
         }
         false
+    }
+
+    /// `tcp_reset`.
+    pub(crate) fn receive_reset(&mut self, cx: &mut Context<'_>) {
+        match self.state {
+            State::TimeWait => self.state = State::Closed,
+            State::CloseWait => self.fail(libc::EPIPE, cx),
+            _ => self.fail(libc::ECONNRESET, cx),
+        }
     }
 
     /// `tcp_ack`.

@@ -51,14 +51,14 @@ impl Socket {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::NodeId;
+    use crate::base::HostNumber;
     use crate::base::seed::Draw;
     use crate::devices::net::options::Options;
 
     #[test]
     #[should_panic(expected = "a closed orphan was not freed")]
     fn a_leaked_socket_breaks_an_invariant() {
-        let mut stack = Stack::new(NodeId::new(0), Draw(0));
+        let mut stack = Stack::new(HostNumber(1), Draw(0));
         stack.assert_invariants();
         stack.sockets.insert(Socket::new(Owner::Nobody, Options::default()));
         stack.assert_invariants();

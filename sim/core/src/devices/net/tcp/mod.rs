@@ -34,7 +34,7 @@ pub(crate) use timers::NEVER;
 use crate::base::seed::{Draw, Key};
 use crate::base::slab::{Id, Slab};
 use crate::base::wait_queue::IN;
-use crate::base::{Effects, NodeId};
+use crate::base::{Effects, HostNumber};
 use crate::devices::net::ip;
 use crate::trace::RecordId;
 
@@ -112,7 +112,8 @@ impl Context<'_> {
 
 /// The sockets of one node. They outlive a process, and are lost with the power.
 pub(crate) struct Stack {
-    node: NodeId,
+    /// The node's present address.
+    pub host: HostNumber,
     sockets: Slab<Socket>,
     /// The sockets that take segments from one peer, by [`pair`].
     connections: BTreeMap<u128, SocketId>,
@@ -133,9 +134,9 @@ fn pair(local: SocketAddr, remote: SocketAddr) -> u128 {
 
 impl Stack {
     /// The draw sets this boot's ports and sequence numbers apart from those of other boots.
-    pub(crate) fn new(node: NodeId, draw: Draw) -> Stack {
+    pub(crate) fn new(host: HostNumber, draw: Draw) -> Stack {
         let (next_port, serial) = (draw.below(1 << 30) * 2, draw.again().below(1 << 30));
-        Stack { node, sockets: Slab::default(), connections: BTreeMap::new(), bound: Vec::new(), next_port, serial }
+        Stack { host, sockets: Slab::default(), connections: BTreeMap::new(), bound: Vec::new(), next_port, serial }
     }
 
     #[inline]
@@ -175,6 +176,11 @@ impl Stack {
         }
     }
 
+    /// The sockets that have a peer, each with its own port and the address of that peer.
+    pub(crate) fn connected(&self) -> impl Iterator<Item = (SocketId, u16, SocketAddr)> {
+        self.sockets.iter().filter_map(|(id, socket)| Some((id, socket.local.port(), socket.peer().ok()?)))
+    }
+
     /// The alarm of a socket is due.
     pub(crate) fn alarm(&mut self, id: SocketId, cx: &mut Context<'_>) {
         self.with(id, cx, Socket::alarm);
@@ -199,7 +205,8 @@ impl Stack {
 
     /// A segment of no connection may open one.
     fn receive_unknown(&mut self, header: &Header, len: usize, cx: &mut Context<'_>) {
-        let Some(listener) = self.listener_for(header).filter(|_| header.flags == SYN) else {
+        let may_open = header.flags == SYN && ip::is_local(self.host, header.to.ip());
+        let Some(listener) = self.listener_for(header).filter(|_| may_open) else {
             return cx.refuse(header, len);
         };
         if self.socket(listener).is_backlog_full() {

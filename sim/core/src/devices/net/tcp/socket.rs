@@ -343,6 +343,13 @@ impl Socket {
         self.abort(cx);
     }
 
+    /// Ends the connection as if it had failed before the unread data arrived, so that the next call gets the error.
+    pub(crate) fn break_with(&mut self, error: Errno, cx: &mut Context<'_>) {
+        self.error = Some(error);
+        self.incoming.buffer.clear();
+        self.abort(cx);
+    }
+
     /// Ends the connection with an error.
     pub(super) fn fail(&mut self, error: i32, cx: &mut Context<'_>) {
         (self.error, self.arrival) = (Some(Errno(error)), cx.record);
