@@ -71,6 +71,11 @@ pub struct Swarm {
     /// runs perform it while one server is partitioned, and no run performs it otherwise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub load: Option<String>,
+    /// The roles that run your own code, if the system is an application of several services. The other servers are its
+    /// dependencies. The swarm then draws the faults that applications meet, and fails system calls only in these
+    /// roles. `crashes`, `partitions` and `crash_states` default to `false`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub application: Option<Vec<String>>,
 }
 
 impl Default for Swarm {
@@ -97,6 +102,7 @@ impl Default for Swarm {
             workloads: Vec::new(),
             actions: None,
             load: None,
+            application: None,
         }
     }
 }

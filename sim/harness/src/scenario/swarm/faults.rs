@@ -180,9 +180,13 @@ impl Generator<'_> {
         fn names(all: &[String]) -> Vec<&str> {
             all.iter().map(String::as_str).collect()
         }
+        let application = names(swarm.application.as_deref().unwrap_or_default());
+        let (own, dependencies) = servers.iter().partition(|role| application.contains(role));
         let mut all = Placeholders::new();
         for (name, candidates) in [
             ("role", servers),
+            ("own", own),
+            ("dependency", dependencies),
             ("from", roles.clone()),
             ("to", roles),
             ("client", client.as_deref().into_iter().collect()),

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `settings` | draws parameters and arguments from the ranges that their schemas declare |
 //! | `workloads` | chooses the workloads and their arguments |
-//! | `faults` | chooses the faults and the actions, from the rules in `template.toml` |
+//! | `faults` | chooses the faults and the actions, from the rules in `template.toml` or `application.toml` |
 //! | `episodes` | lets some runs have one long sequence of faults |
 //! | `timers` | finds the leases and timeouts among the parameters |
 //! | `template` | reads the template |
@@ -90,7 +90,12 @@ impl<'a> Generator<'a> {
 
         let instance = system.instantiate(params).ok()?;
         let mut declared = toml::Table::try_from(instance.swarm()).expect("a declaration can be written as TOML");
-        declared.extend(self.read::<toml::Table>("swarm")?);
+        let given: toml::Table = self.read("swarm")?;
+        if given.contains_key("application") {
+            // These leave connections half open, which hardly any driver notices with its default settings.
+            declared.extend(toml::toml! { crashes = false partitions = false crash_states = false });
+        }
+        declared.extend(given);
         let swarm: Swarm = declared.try_into().ok()?;
         let timers = timers::of(swarm.timeout, &instance.params());
         let mut subject = Subject { description, instance: instance.as_ref(), nodes: instance.nodes(), swarm, timers };
@@ -146,15 +151,21 @@ impl<'a> Generator<'a> {
                 report(key, problem.help("name a role, as in \"server\" or \"server & !server-0\""));
             }
         }
+        if swarm.application.is_some() && description.executables.is_empty() {
+            let problem = Diagnostic::error(format!("expected a system of programs, found `{}`", description.name));
+            report("application", problem.help("remove `application`"));
+        }
         let actions = swarm.actions.as_deref().unwrap_or_default();
         let lists = [
             ("workloads", "workload", &swarm.workloads[..], &description.workloads),
             ("actions", "action", actions, &description.actions),
             ("load", "action", swarm.load.as_slice(), &description.actions),
+            ("application", "role", swarm.application.as_deref().unwrap_or_default(), &description.roles),
         ];
         for (key, noun, names, known) in lists {
             for name in names.iter().filter(|name| !known.contains(name)) {
-                let help = suggest(name, &format!("{key} of `{}`", description.name), known.iter().map(String::as_str));
+                let help =
+                    suggest(name, &format!("{noun}s of `{}`", description.name), known.iter().map(String::as_str));
                 report(key, Diagnostic::error(format!("unknown {noun} `{name}`")).help(help));
             }
         }
@@ -221,7 +232,7 @@ impl Subject<'_> {
     }
 
     fn template(&self) -> &'static Template {
-        Template::of(self.runs_programs())
+        if self.swarm.application.is_some() { Template::of_applications() } else { Template::of(self.runs_programs()) }
     }
 
     /// The nodes on which workloads run.

@@ -1,4 +1,4 @@
-//! The rules of `template.toml`, as they apply to native systems and to programs.
+//! The rules of `template.toml`, as they apply to native systems and to programs, and those of `application.toml`.
 //!
 //! The keys that steer the generator are typed here. The others stay TOML values, because they are the keys of a
 //! scenario before its draws and with placeholders, and are validated once they are part of one.
@@ -12,6 +12,7 @@ const OVERRIDES: &str = "programs";
 
 static NATIVE: LazyLock<Template> = LazyLock::new(|| Template::read(false));
 static PROGRAMS: LazyLock<Template> = LazyLock::new(|| Template::read(true));
+static APPLICATIONS: LazyLock<Template> = LazyLock::new(Template::read_for_applications);
 
 /// The contents of `template.toml`, which explains each table.
 pub(super) struct Template {
@@ -85,6 +86,22 @@ pub(super) struct Rule {
 impl Template {
     pub(super) fn of(runs_programs: bool) -> &'static Template {
         if runs_programs { &PROGRAMS } else { &NATIVE }
+    }
+
+    pub(super) fn of_applications() -> &'static Template {
+        &APPLICATIONS
+    }
+
+    fn read_for_applications() -> Template {
+        let table = include_str!("application.toml").parse().expect("the template is TOML");
+        let mut file = Keys { table, runs_programs: true };
+        let mut template = Template::read(true);
+        template.run.extend(file.table("run").table);
+        template.faults = file.tables("fault").map(Keys::into_rule).collect();
+        // The episodes are written for replicated stores. This one occurs only if the scenario asks for it with `load`.
+        template.episodes.retain(|episode| episode.name == "lag");
+        file.finish();
+        template
     }
 
     fn read(runs_programs: bool) -> Template {
