@@ -10,6 +10,7 @@ mod diff;
 mod explain;
 mod export;
 mod extends;
+mod faults;
 mod identity;
 mod images;
 mod kept_runs;
