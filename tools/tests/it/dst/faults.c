@@ -54,7 +54,8 @@ static void api(const char *name, int caches) {
             connection = socket(AF_INET, SOCK_STREAM, 0);
             if (check(ip, connect(connection, found->ai_addr, found->ai_addrlen)) == 0) printf("ready with %s\n", ip);
         }
-        if (check("send", write(connection, "+", 1)) > 0 && check("reply", read(connection, &count, sizeof count)) > 0) {
+        int sent = check("send", write(connection, "+", 1));
+        if (sent > 0 && check("reply", read(connection, &count, sizeof count)) > 0) {
             if (last && count > last + 1) puts("counted twice");
             last = count;
         } else {

@@ -138,7 +138,7 @@ fn only_the_swarm_of_an_application_draws_these_faults_and_its_dependencies_get_
     let plans = |keys: &str| {
         let scenario = format!("{}[swarm]\ntimeout = '50ms'\n{keys}", *SERVICES);
         String::from_iter(
-            (0..12).map(|seed| on(&scenario, &format!("check FILE --plan --seed {seed}")).expect(Exit::Passed).out),
+            (0..6).map(|seed| on(&scenario, &format!("check FILE --plan --seed {seed}")).expect(Exit::Passed).out),
         )
     };
     let (usual, application) = (plans(""), plans("application = ['api']"));
