@@ -81,7 +81,7 @@ fn a_full_disk_refuses_to_grow_until_the_fault_ends() {
     let (mut disk, file) = disk(1);
     disk.fill(7, Some(0));
     assert_eq!(write(&mut disk, &file, 2, 512).unwrap_err().kind(), io::ErrorKind::StorageFull);
-    disk.fill(7, None, None);
+    disk.fill(7, None);
     assert_eq!(write(&mut disk, &file, 2, 512).unwrap(), 512);
 }
 
@@ -90,7 +90,7 @@ fn a_patch_fails_syncs_until_it_is_removed() {
     let (mut disk, _) = disk(1);
     disk.patch(0, 7, Some(DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() }), None);
     assert!(matches!(disk.device.end_sync(1, false, &[]), Synced::Failed(..)));
-    disk.patch(0, 7, None);
+    disk.patch(0, 7, None, None);
     assert!(matches!(disk.device.end_sync(2, false, &[]), Synced::Done(_)));
 }
 
