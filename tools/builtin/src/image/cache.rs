@@ -1,5 +1,5 @@
-//! The unpacked images in `$XDG_CACHE_HOME/seedbed/images`. Each entry appears by a rename, so several commands can fill
-//! the cache at the same time.
+//! The unpacked images in `$XDG_CACHE_HOME/seedbed/images`. Each entry appears by a rename, so several commands can
+//! fill the cache at the same time.
 //!
 //! ```text
 //! LAYERS/rootfs            the files of all images whose list of layers has the hash LAYERS

@@ -1,5 +1,5 @@
-//! A client whose command is a test suite. It must pass in the setup, provides the load during the faults, and must pass
-//! again after the heal.
+//! A client whose command is a test suite. It must pass in the setup, provides the load during the faults, and must
+//! pass again after the heal.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
