@@ -84,8 +84,12 @@ fn imports_point_downwards() {
 #[test]
 fn the_imports_of_the_system_for_programs_point_downwards() {
     let root_file = source_directory("../tools/builtin").join("programs/mod.rs");
-    // All built-in systems share the module `violations`, which imports nothing of theirs.
-    let edit = |code: String| code.replace("crate::violations", "violations").replace("crate::programs::", "crate::");
+    // The modules `violations` and `image` lie below all built-in systems, and import nothing of theirs.
+    let edit = |code: String| {
+        code.replace("crate::violations", "violations")
+            .replace("crate::image", "image")
+            .replace("crate::programs::", "crate::")
+    };
     assert_eq!(upward_below(&root_file, edit), [""; 0]);
 }
 

@@ -147,7 +147,7 @@ impl Programs {
     /// Declares the workload `ready`, and the event of the same name.
     fn declare_setup(&self, m: &mut Manifest<Self>) {
         m.workload("ready", get_ready);
-        let keys_with_setup = ["ready", "depends_on", "init", "after_start", "operations", "tests"];
+        let keys_with_setup = ["ready", "image", "depends_on", "init", "after_start", "operations", "tests"];
         if self.has("setup") || self.has_writable_files() || keys_with_setup.iter().any(|key| self.any_role_has(key)) {
             m.suggest_on(Phase::Setup, "ready", "client-0");
         }

@@ -93,7 +93,8 @@ impl Project {
         let digest = digest(bytes.as_ref());
         self.write(&blob_path(&digest), &bytes);
         let kind = if bytes.as_ref().starts_with(b"{") { "config.v1+json" } else { "layer.v1.tar+gzip" };
-        json!({ "digest": digest, "size": bytes.as_ref().len(), "mediaType": format!("application/vnd.oci.image.{kind}") })
+        let media_type = format!("application/vnd.oci.image.{kind}");
+        json!({ "digest": digest, "size": bytes.as_ref().len(), "mediaType": media_type })
     }
 
     /// Writes `layout` with one image of [`BASE`] and further layers, and returns its manifest.
@@ -177,12 +178,12 @@ fn all_paths_of_a_layer_are_resolved_within_the_image() {
 #[test]
 fn the_keys_of_a_role_replace_the_configuration_of_its_image() {
     let project = Project::new();
-    let script = "#!/bin/sh\n: >/tmp/own; echo $0 $* $A $PWD $(stat -c %u /tmp/own)";
+    let script = "#!/bin/sh\n: >/tmp/own; echo $0 $* $A $PWD $(stat -c %u /tmp/own) $HOSTNAME";
     let files = [("opt/script", script), ("opt/start", "->script"), ("etc/passwd", "app:x:70:71::/:/bin/sh\n")];
     let env = ["PATH=/opt:/bin", "A=a"];
     let config = json!({ "Entrypoint": ["start", "e"], "Cmd": ["c"], "Env": env, "WorkingDir": "/opt", "User": "app" });
     project.image(config, &[layer(&files)]);
-    project.scenario("./layout", "").prints("/opt/start e c a /opt 70");
+    project.scenario("./layout", "").prints("/opt/start e c a /opt 70 client-0");
     let keys = "args = ['x']\nenv.A = 'b'\nworking_dir = '/new/dir'\nuser = '0'";
     project.scenario("./layout", keys).prints("/opt/start e x b /new/dir 0");
     project.scenario("./layout", "command = './script'").prints("script a /opt 70");
@@ -249,6 +250,14 @@ fn a_missing_or_damaged_image_is_one_error_and_leaves_nothing_in_the_cache() {
         assert_has(&project.error("sweep s.toml"), &[&path["layout/".len()..], "is damaged"]);
         assert_eq!(fs::read_dir(project.path("cache/seedbed/images")).unwrap().count(), 0);
     }
+}
+
+#[test]
+fn a_server_whose_image_lacks_its_command_is_an_error_and_not_a_bug() {
+    let project = Project::new();
+    project.image(shell("echo"), &[]);
+    project.scenario("./layout", "[system.roles.server]\nimage = './layout'\ncommand = 'absent'");
+    assert_has(&project.error("replay s.toml 1"), &["has no command `absent`"]);
 }
 
 #[test]

@@ -223,6 +223,7 @@ impl Params {
         let scope = self.scope(node, &values);
 
         if let Some(image) = &role.image {
+            program = program.env("HOSTNAME", role.hostname.as_ref().unwrap_or(&node.name));
             program = Image::new(image).open().equip(program);
         }
         if let Some(user) = &role.user {

@@ -82,8 +82,9 @@ async fn check(params: &Params, node: &Node) -> Result<(), String> {
         return Err("is still preparing its disk".to_owned());
     }
     let has = |flag: fn(&Start) -> bool| params.starts.borrow().get(&node.id).is_some_and(flag);
-    if !role.depends_on.is_empty() && !has(|start| start.has_started) {
-        return Err("is still waiting for its dependencies".to_owned());
+    // Only the start shows whether an image has the command, and its absence is an error of the setup.
+    if (role.image.is_some() || !role.depends_on.is_empty()) && !has(|start| start.has_started) {
+        return Err("has not started".to_owned());
     }
     match &role.ready {
         Some(Ready::Exit) if !has(|start| start.is_ready) => return Err("has not exited with code 0".to_owned()),
