@@ -21,6 +21,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 pub use image::{image_digests, image_named, root_of_image};
+pub use programs::is_suite_failure;
 pub use test::output::{OutputPart, OutputParts};
 pub use test::runner::Runner;
 pub use test::variables::{provide_variables, variables};

@@ -3,23 +3,35 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
-use seedbed::{FailureKind, Report};
+use seedbed::{Failure, FailureKind, Report};
 use serde::{Deserialize, Serialize};
 
 use crate::analysis::file_systems::{FileSystems, Inquiry, SWEEP_BUDGET, Suspect, TRIALS};
+use crate::catalog::programs::{is_suite_failure, is_test_failure};
 use crate::exec::batch::Batch;
 use crate::exec::subject::Subject;
 use crate::exec::worker::Run;
 use crate::exec::worker::task::Task;
 
+/// The most bugs that one run can show. If a service is down, all tests of a suite fail for that one reason.
+const MAX_BUGS_OF_RUN: usize = 10;
+
+/// The failures of a run that count as bugs: the earliest, and each further test that has failed. Any other later
+/// failure is probably a consequence of the earliest.
+pub(crate) fn bugs_of(report: &Report) -> impl Iterator<Item = &Failure> {
+    let tests = report.later_failures.iter().filter(|it| is_test_failure(&it.kind) || is_suite_failure(&it.kind));
+    let mut seen = BTreeSet::new();
+    report.failure.iter().chain(tests).filter(move |&it| seen.insert(&it.identity)).take(MAX_BUGS_OF_RUN)
+}
+
 /// A bug, and the shortest run that shows it.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Bug {
-    /// The number of runs in which this bug was the earliest violation.
+    /// The number of runs that have [shown](bugs_of) this bug.
     pub count: u64,
     /// The number of these runs in each scenario, by the index of the scenario.
     pub scenarios: BTreeMap<usize, u64>,
-    /// The run with the fewest events; on a tie, the first.
+    /// The run with the fewest events, if possible among those without an earlier failure; on a tie, the first.
     pub best: Example,
     /// For a hang, all other runs, since each may turn out to be only slow. A sweep tolerates few hangs.
     #[serde(default)]
@@ -85,6 +97,8 @@ pub(crate) struct Example {
     pub kind: FailureKind,
     /// The signature of that kind.
     pub signature: String,
+    /// Whether the run has an earlier failure.
+    pub is_later: bool,
     /// The virtual time of the failure.
     pub at_ns: u64,
     /// The oracle's explanation.
@@ -94,8 +108,8 @@ pub(crate) struct Example {
 }
 
 impl Example {
-    fn cost(&self) -> (u64, u64, usize) {
-        (self.events, self.seed, self.scenario)
+    fn cost(&self) -> (bool, u64, u64, usize) {
+        (self.is_later, self.events, self.seed, self.scenario)
     }
 }
 
@@ -112,7 +126,7 @@ pub(crate) struct Bugs {
 }
 
 impl Bugs {
-    /// Adds the failures of a run. Returns whether the run shows a new bug.
+    /// Adds the failures of a run. Returns whether the earliest is a new bug.
     pub(crate) fn add_run(&mut self, scenario: usize, subject: &Subject<'_>, report: &Report) -> bool {
         let Some(failure) = &report.failure else { return false };
         let key = |signature: &str| (report.system.clone(), signature.to_owned());
@@ -122,6 +136,13 @@ impl Bugs {
             *self.also.entry(key(other)).or_default() += 1;
         }
 
+        for later in bugs_of(report).skip(1) {
+            self.add_failure(scenario, subject, report, later);
+        }
+        self.add_failure(scenario, subject, report, failure)
+    }
+
+    fn add_failure(&mut self, scenario: usize, subject: &Subject<'_>, report: &Report, failure: &Failure) -> bool {
         let best = Example {
             scenario,
             seed: report.seed,
@@ -129,6 +150,7 @@ impl Bugs {
             digest: report.digest.clone(),
             kind: failure.kind.clone(),
             signature: failure.signature.clone(),
+            is_later: report.failure.as_ref() != Some(failure),
             at_ns: failure.at_ns,
             explanation: failure.explanation.clone(),
             replay: subject.replay_line(report.seed),
@@ -142,7 +164,7 @@ impl Bugs {
             suspects: Suspect::of(scenario, report).map(|suspect| vec![suspect]),
             file_systems: None,
         };
-        self.insert(key(&failure.identity), bug)
+        self.insert((report.system.clone(), failure.identity.clone()), bug)
     }
 
     /// Adds the bugs of other runs.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use seedbed::{Outcome, Report};
 
-use super::bugs::Example;
+use super::bugs::{Example, bugs_of};
 use super::tally::Tally;
 use crate::base::stop::Stop;
 use crate::exec::pool::verify;
@@ -79,7 +79,7 @@ fn repeat(identity: &str, best: &Example, run: Run, runners: &Runners<'_>, stop:
 
 /// Describes how the repetition `again` differs from the run `best`. Returns `None` if it has failed in the same way.
 fn compare(identity: &str, best: &Example, again: &Report) -> Option<String> {
-    match again.violations().next() {
+    match bugs_of(again).find(|it| it.identity == identity).or(again.violations().next()) {
         None if again.outcome == Outcome::Pass => Some("it passed".to_owned()),
         None => Some("a check gave up".to_owned()),
         Some(other) if other.identity != identity => Some(format!("it failed with {}", other.identity)),

@@ -32,6 +32,9 @@ pub(crate) struct Failure {
     pub at_ns: Option<u64>,
     /// The number of events in that run.
     pub events: u64,
+    /// Whether that run has an earlier failure, which is the one that `shrink` and `explain` would examine.
+    #[serde(skip)]
+    pub is_later: bool,
     /// The check's explanation.
     pub explanation: String,
     /// The command that replays that run.
@@ -53,10 +56,11 @@ pub(crate) struct Failure {
 }
 
 impl Failure {
-    /// The bug with which a run has failed, if it has, as if a sweep had seen it only in that run.
-    pub(crate) fn of_run(system: String, report: &Report, replay: String) -> Option<Failure> {
-        let seedbed::Failure { kind, signature, identity, at_ns, explanation, .. } = report.failure.clone()?;
-        Some(Failure {
+    /// One of the bugs of a run, as if a sweep had seen it only there.
+    pub(crate) fn of_run(system: String, report: &Report, bug: &seedbed::Failure, replay: String) -> Failure {
+        let seedbed::Failure { kind, signature, identity, at_ns, explanation, .. } = bug.clone();
+        Failure {
+            is_later: report.failure.as_ref() != Some(bug),
             at_ns: (!kind.ends_process()).then_some(at_ns),
             kind,
             signature,
@@ -74,7 +78,7 @@ impl Failure {
             examples: Vec::new(),
             bundle: None,
             minimal: None,
-        })
+        }
     }
 
     /// The name of this bug in a report that lists `all`. It is the signature, or the identity if another bug has the
@@ -94,10 +98,10 @@ impl Failure {
     }
 
     /// The command that shrinks the run. It is `None` if the run is not reproducible, has ended its process, has no
-    /// verdict, or has only missed an expectation.
+    /// verdict, has only missed an expectation, or has an earlier failure.
     pub(crate) fn shrink(&self) -> Option<String> {
         let is_bug = !self.kind.ends_process() && !self.kind.is_inconclusive() && self.kind.counter().is_none();
-        (self.repeats && is_bug).then(|| text::with_subcommand(&self.replay, "shrink"))
+        (self.repeats && is_bug && !self.is_later).then(|| text::with_subcommand(&self.replay, "shrink"))
     }
 
     /// The command that replays the run, or a note that the run is not reproducible.
@@ -127,6 +131,7 @@ pub(super) fn failure(system: String, identity: String, bug: Bug, repeats: bool,
     Failure {
         // The virtual time of a process's death is unknown.
         at_ns: (!best.kind.ends_process()).then_some(best.at_ns),
+        is_later: best.is_later,
         kind: best.kind,
         signature: best.signature,
         identity,

@@ -18,7 +18,7 @@
 //! The totals of shards add up to those of the whole sweep. Results are counted in a fixed order, so the number of
 //! threads affects only the times in the summary, and not the run at which a sweep stops.
 
-mod bugs;
+pub(crate) mod bugs;
 pub(crate) mod canary;
 pub(crate) mod cluster;
 pub(crate) mod code_coverage;

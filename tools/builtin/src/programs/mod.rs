@@ -29,7 +29,7 @@ use std::collections::BTreeMap;
 
 use seedbed::scenario::Diagnostic;
 use seedbed::system::{ObligationKind, Swarm, skip_trial};
-use seedbed::{Client, Cluster, Date, Manifest, NoArgs, Phase, System};
+use seedbed::{Client, Cluster, Date, FailureKind, Manifest, NoArgs, Phase, System};
 
 use crate::image::Image;
 use base::template::CLIENT;
@@ -48,6 +48,14 @@ pub(crate) const NAME: &str = "programs";
 /// The values for the last argument of [`Manifest::named_event`]. A run fails if a required event never occurs.
 const REQUIRED: bool = true;
 const OPTIONAL: bool = false;
+
+/// The first part of the signatures that this system reports.
+const ORACLE: &str = "program";
+
+/// Whether a test in the JUnit report of a client has failed.
+pub fn is_suite_failure(kind: &FailureKind) -> bool {
+    matches!(kind, FailureKind::Violation { oracle, about } if oracle == ORACLE && about.starts_with(suite::TEST))
+}
 
 impl Programs {
     /// Declares what the nodes need from the host.
@@ -210,7 +218,7 @@ impl System for Programs {
 
     fn describe(m: &mut Manifest<Self>) {
         m.name(NAME, "Unmodified executables that the scenario specifies");
-        m.named_invariant("program", crate::violations::oracle);
+        m.named_invariant(ORACLE, crate::violations::oracle);
         m.allow_snapshots();
     }
 

@@ -22,6 +22,10 @@ pub(crate) fn variables() -> BTreeMap<String, String> {
 
 pub(crate) fn provide_variables(_: BTreeMap<String, String>) {}
 
+pub(crate) fn is_suite_failure(_: &FailureKind) -> bool {
+    false
+}
+
 pub(crate) fn is_test_failure(_: &FailureKind) -> bool {
     false
 }

@@ -2,8 +2,8 @@
 
 use builtin::{OutputPart, OutputParts};
 pub(crate) use builtin::{
-    all as systems, image_digests, image_named, is_test_failure, of as system_of, provide_variables, root_of_image,
-    variables,
+    all as systems, image_digests, image_named, is_suite_failure, is_test_failure, of as system_of, provide_variables,
+    root_of_image, variables,
 };
 pub(crate) use seedbed::program::{code_map, running_thread, stop_debugger};
 

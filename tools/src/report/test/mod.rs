@@ -165,7 +165,7 @@ pub(crate) fn write_bundles(bundles: &Bundles, target: &str, test: &mut Tried, t
     let bugs = if let TestStatus::Failed { bugs, .. } = &mut test.status { &mut bugs[..] } else { &mut [] };
     for bug in bugs.iter_mut().chain(&mut test.warnings) {
         let system = format!("test, {} of {target}", test.name);
-        let Some(mut failure) = Failure::of_run(system, &bug.report, bug.replay.clone()) else { continue };
+        let mut failure = Failure::of_run(system, &bug.report, &bug.failure, bug.replay.clone());
         let loaded = scenarios::load_one(&bug.scenario, trial.registry).map_err(BadScenarios::from)?;
         if let Some(error) =
             bundles.write_one(&mut failure, &Subject { loaded, planted: Vec::new() }, trial.batch, true)?

@@ -9,13 +9,14 @@ use anyhow::{Context, Result, ensure};
 use seedbed::{Failure, Report, Time};
 
 use super::culprits;
-use super::findings::{Findings, bugs_of, failure_of, has_bug, has_stall, is_presumed_deadlock};
+use super::findings::{Findings, failure_of, has_bug, has_stall, is_presumed_deadlock};
 use super::suite::{Case, STALL};
 use super::trial::Trial;
 use crate::base::files;
 use crate::base::output::{self, Destination};
 use crate::exec::worker::task::Task;
 use crate::exec::worker::{Run, death};
+use crate::sweep::bugs::bugs_of;
 
 const MILLISECOND: u64 = 1_000_000;
 

@@ -6,6 +6,7 @@ use seedbed::{Failure, FailureKind, Outcome, Report};
 
 use super::suite::PATIENCE;
 use crate::exec::worker::death;
+use crate::sweep::bugs::bugs_of;
 use crate::sweep::totals::add_excuses;
 
 /// The [`work`] that is charged for starting a run. It is low enough that a trivial test gets all default seeds even
@@ -138,12 +139,6 @@ fn work(report: &Report) -> u64 {
 /// The first failure of a run that has one.
 pub(super) fn failure_of(report: &Report) -> &Failure {
     report.failure.as_ref().expect("the run has failed")
-}
-
-/// The failures of a run that are bugs of the test. A run has several if several of its subtests fail.
-pub(super) fn bugs_of(report: &Report) -> impl Iterator<Item = &Failure> {
-    let later = report.later_failures.iter().filter(|failure| builtin::is_test_failure(&failure.kind));
-    report.failure.iter().chain(later).filter(|_| report.outcome == Outcome::Fail)
 }
 
 /// Whether a run has shown the bug with this identity.

@@ -54,10 +54,16 @@ fn the_name_and_the_assertion_are_found_in_the_report_of_each_runner() {
 }
 
 #[test]
-fn each_test_that_fails_after_the_heal_is_reported() {
+fn each_test_that_fails_after_the_heal_is_a_bug_of_its_own() {
     let both = report(&format!("{FAIL}{}", FAIL.replace("'a'", "'b'")));
     let out = on(&(after_setup("after", &both) + FAULT), "sweep FILE --seeds 1 --json").expect(Exit::BugFound).out;
-    assert_has(&out, &["\"program:test:a\"", "a failed after the heal: 1 != 2", "\"program:test:b\""]);
+    let summary: serde_json::Value = serde_json::from_str(out.lines().last().unwrap()).unwrap();
+    for (index, name) in ["a", "b"].into_iter().enumerate() {
+        let bug = &summary["failures"][index];
+        assert_eq!(bug["signature"], format!("program:test:{name}"));
+        assert_eq!(bug["explanation"], format!("client-0: {name} failed after the heal: 1 != 2"));
+        assert_eq!(bug["repeats"], true);
+    }
 }
 
 #[test]

@@ -26,6 +26,9 @@ use crate::programs::config::suite::Suite;
 use crate::programs::setup;
 use crate::violations::report_violation_at;
 
+/// What precedes the name of a test in its signature.
+pub(crate) const TEST: &str = "test:";
+
 /// How many lines of output explain a suite that has no proper result.
 const LAST_LINES: usize = 8;
 
@@ -200,7 +203,7 @@ fn judge(suite: &Suite, result: Result<Vec<Test>, Incomplete>, when: When) {
         Ok(tests) => {
             for Test { name, failure } in tests {
                 if let Some(message) = failure {
-                    fail(format!("test:{name}"), &name, &message, suite.is_tolerant(&name));
+                    fail(format!("{TEST}{name}"), &name, &message, suite.is_tolerant(&name));
                 }
             }
         }

@@ -31,6 +31,7 @@ use crate::report::bundle::{self, DETAILS, FILES, MINIMAL, PAGE};
 use crate::report::markup::{block, code};
 use crate::report::partial;
 use crate::report::shrink::Output;
+use crate::sweep::bugs::bugs_of;
 use crate::sweep::failure::Failure;
 use crate::sweep::summary::Summary;
 use directory::{Version, beside, bundles_in, replace, version_of};
@@ -258,7 +259,7 @@ fn write_run(worker: Option<Remote<'_>>, task: &Task<'_>, seed: u64, directory: 
 
 /// Describes how the repeated run differs from the failure that the sweep has seen, if it does.
 fn difference(failure: &Failure, report: &Report) -> Option<String> {
-    let again = report.failure.as_ref();
+    let again = bugs_of(report).find(|it| it.identity == failure.identity).or(report.failure.as_ref());
     let what = if again.map(|again| &again.identity) != Some(&failure.identity) {
         match again {
             None => "the run did not fail".to_owned(),
@@ -356,6 +357,7 @@ mod tests {
             events: 0,
             explanation,
             replay,
+            is_later: false,
             repeats: false,
             file_systems: None,
             scenarios: BTreeMap::new(),
