@@ -88,9 +88,9 @@ fn a_suite_that_hangs_during_the_faults_leaves_time_for_the_last_execution() {
 #[test]
 fn the_servers_get_the_time_to_recover() {
     // The run begins at midnight.
-    let slow = after_setup("after", &format!("[ $(date +%S) -ge 30 ] && {}", report(PASS)));
+    let slow = after_setup("after", &format!("[ $(date +%S) -ge 50 ] && {}", report(PASS)));
     on(&format!("{slow}{FAULT}"), "replay FILE 1").expect(Exit::BugFound);
-    on(&format!("{slow}tests.recovery = '30s'\n{FAULT}"), "replay FILE 1").expect(Exit::Passed);
+    on(&format!("{slow}tests.recovery = '50s'\n{FAULT}"), "replay FILE 1").expect(Exit::Passed);
 }
 
 #[test]

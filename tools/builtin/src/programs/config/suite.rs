@@ -24,12 +24,13 @@ pub(crate) struct Suite {
     /// A regular expression for the names of the tests that must pass even during the faults.
     pub tolerant: Option<Pattern>,
     /// How long the servers are left alone after the heal, before the tests must pass.
-    #[serde(default = "ten_seconds")]
+    #[serde(default = "default_recovery")]
     pub recovery: Time,
 }
 
-fn ten_seconds() -> Time {
-    Time::new(Duration::from_secs(10))
+/// This outlasts the 30 seconds for which a program may keep an answer of the name server.
+fn default_recovery() -> Time {
+    Time::new(Duration::from_secs(35))
 }
 
 impl Suite {
