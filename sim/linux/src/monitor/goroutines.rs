@@ -84,6 +84,10 @@ pub(super) fn describe(goroutines: Vec<Goroutine>) -> String {
 /// Writes the goroutines of a process to the trace. Only the first call for each process has an effect.
 #[cold]
 pub(crate) fn record(process: &Process) {
+    // Such a program is a tool, like the runner of a test suite, and its stacks explain nothing.
+    if process.program().allows_crashes {
+        return;
+    }
     if !world::with(|world| world.kernel.shows(Kind::Log)) || process.has_recorded_goroutines.get() {
         return;
     }
