@@ -50,6 +50,7 @@ jobs:
           - programs_galera
           - programs_dotnet
           - programs_compose
+          - programs_shop
           - programs_root
           - programs_runtimes
           - programs_published

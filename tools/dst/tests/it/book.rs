@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `console` | each `$` command is run as it is, and prints the shown lines in order; it fails if they say `FAIL` |
 //! | a command in it that runs `gdb` or a large scenario | is run only by an ignored test |
-//! | the same, on the page of the course | is run only by an ignored test, in a copy of the example in Go |
+//! | the same, on the pages of the course and of the shop | is run only by an ignored test, in a copy of their example |
 //! | `toml`, `c` | is written to the file that its first line names, for later commands |
 //! | `console installed`, and a file such as `go installed` | the same, but only by an ignored test, in an empty directory |
 //! | `rust` | is an excerpt of the template of `dst new system`, or of the example programs |
@@ -35,7 +35,7 @@ pub(crate) fn references() -> Vec<PathBuf> {
 
 #[test]
 fn every_block_is_real() {
-    let pages = pages().into_iter().filter(|page| !page.ends_with(COURSE));
+    let pages = pages().into_iter().filter(|page| !page.ends_with(COURSE) && !page.ends_with(SHOP));
     let commands: usize = pages.map(|page| check_page(&fs::read_to_string(page).unwrap())).sum();
     assert!(commands >= 20, "{commands}");
 }
@@ -113,6 +113,20 @@ fn the_blocks_of_the_course_are_real() {
     assert!(commands >= 5, "{commands}");
 }
 
+#[test]
+#[ignore = "needs Compose, Go, PostgreSQL and Redis: .ci/run programs_shop"]
+fn the_blocks_of_the_shop_are_real() {
+    let (example, copy) = (root().join("systems/examples/shop"), tempfile::tempdir().unwrap());
+    let mut shell = Shell::in_a_clone(copy.path());
+    // Someone may have followed the tutorial in the original.
+    shell.check(&format!("cp -R '{}'/* . && rm -rf scenarios small.toml", example.display()), "");
+    let text = fs::read_to_string(root().join(SHOP)).unwrap();
+    let consoles = blocks(&text).filter(|(kind, _)| *kind == "console");
+    let commands: usize = consoles.map(|(_, body)| shell.check_block(body)).sum();
+    assert!(commands >= 10, "{commands}");
+}
+
+const SHOP: &str = "tools/book/tutorial/compose.md";
 const COURSE: &str = "tools/book/guides/course.md";
 const INSTALLED: &str = " installed";
 const GDB: &str = "gdb ";

@@ -1,0 +1,87 @@
+package main
+
+import (
+	"fmt"
+	"log"
+	"net/http"
+	"time"
+
+	"github.com/gomodule/redigo/redis"
+)
+
+func serve() {
+	openDatabase(&dialer{remembersAddress: planted("old-address")})
+	route("/health", report("SELECT true"))
+	route("/orders", report("SELECT json_agg(orders ORDER BY id) FROM orders"))
+	route("/products", report("SELECT json_agg(products ORDER BY name) FROM products"))
+	route("/checkout", checkout)
+	route("/price", price)
+	route("/set-price", setPrice)
+	log.Fatal(http.ListenAndServe(":8080", nil))
+}
+
+// A handler returns the JSON text of its response.
+type handler func(*http.Request) (string, error)
+
+func route(path string, handle handler) {
+	http.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
+		if response, err := handle(r); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		} else {
+			fmt.Fprint(w, response)
+		}
+	})
+}
+
+// query returns the one value that a statement yields. It makes three attempts, to outlast a restart of the database.
+func query(statement string, args ...any) (value string, err error) {
+	for attempt := 1; ; attempt++ {
+		if err = db.QueryRow(statement, args...).Scan(&value); err == nil || attempt == 3 {
+			return value, err
+		}
+		log.Printf("retrying %.6s %v after an error: %v", statement, args, err)
+		time.Sleep(200 * time.Millisecond)
+	}
+}
+
+func report(statement string) handler {
+	return func(*http.Request) (string, error) { return query(statement) }
+}
+
+func checkout(r *http.Request) (string, error) {
+	insert := `INSERT INTO orders (cart, idempotency_key) VALUES ($1, $1)
+		ON CONFLICT (idempotency_key) DO UPDATE SET cart = $1 RETURNING id`
+	if planted("double-order") {
+		// The bug: if only the reply is lost, the next attempt inserts a second order.
+		insert = "INSERT INTO orders (cart) VALUES ($1) RETURNING id"
+	}
+	id, err := query(insert, r.FormValue("cart"))
+	if err == nil {
+		cache("LPUSH", "orders", id)
+	}
+	return id, err
+}
+
+func price(r *http.Request) (string, error) {
+	product := r.FormValue("product")
+	if cached, err := redis.String(cache("GET", "price:"+product)); err == nil {
+		return cached, nil
+	}
+	seconds := 2
+	if planted("stale-price") {
+		// The bug: this relies on setPrice to remove the entry, which can fail.
+		seconds = 24 * 60 * 60
+	}
+	price, err := query("SELECT price FROM products WHERE name = $1", product)
+	if err == nil {
+		cache("SET", "price:"+product, price, "EX", seconds)
+	}
+	return price, err
+}
+
+func setPrice(r *http.Request) (string, error) {
+	product := r.FormValue("product")
+	defer cache("DEL", "price:"+product)
+	const upsert = "INSERT INTO products VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET price = $2 RETURNING price"
+	return query(upsert, product, r.FormValue("price"))
+}
