@@ -222,6 +222,10 @@ async fn hit_breakpoint(thread: &Thread, memory: &VirtualMemory, slices: &mut Sl
             }
         }
         Breakpoint::Dispatch(access) => {
+            // A test runner executes far more bytecodes between two tests than these do in their threads.
+            if thread.process.thread_count() == 1 {
+                access.exhaust();
+            }
             if memory.space().is_some_and(|space| space.pass_access(instruction, &access)) {
                 charge(slices);
                 interpreters::hit_dispatch(thread, memory, slices, &access.name);

@@ -21,6 +21,13 @@ use crate::space::{AddressSpace, MapRequest, Source};
 /// thousand times as long.
 const MAX_ACCESS_HITS: u32 = 128;
 
+impl Access {
+    /// Uses up its hits, so that [`AddressSpace::pass_access`] removes the breakpoint.
+    pub fn exhaust(&self) {
+        self.hits.set(MAX_ACCESS_HITS);
+    }
+}
+
 impl AddressSpace {
     /// Sets the selected breakpoints in the library that was mapped last.
     pub(crate) fn set_selected_breakpoints(&mut self, selection: &Selection) -> Result<(), i32> {
