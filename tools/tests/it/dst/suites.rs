@@ -44,6 +44,7 @@ fn the_name_and_the_assertion_are_found_in_the_report_of_each_runner() {
         (skipped, "t", "teardown"),
         (jest, "a b", "Expected: 1\n  Received: 2"),
         (node, "test.f.js", "hook"),
+        ("<testcase name='t'><failure><![CDATA[1 < 0]]></failure></testcase>", "t", "1 < 0"),
         (go, "p.T/x", "t.go:7: no"),
     ] {
         assert_eq!(

@@ -87,7 +87,8 @@ fn message(reader: &mut Reader<&[u8]>, failure: &BytesStart<'_>) -> Result<Strin
     let (summary, body) = (attribute(failure, "message")?, reader.read_text(failure.name())?.decode()?);
     // Jest has no summary, and that of gotestsum is always the same.
     let text = if summary.is_empty() || summary == "Failed" {
-        unescape(&body).unwrap_or(body.clone())
+        let cdata = body.trim().strip_prefix("<![CDATA[").and_then(|rest| rest.strip_suffix("]]>"));
+        cdata.map_or_else(|| unescape(&body).unwrap_or(body.clone()), Into::into)
     } else {
         summary.into()
     };
