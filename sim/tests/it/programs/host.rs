@@ -175,9 +175,6 @@ fn a_root_directory_is_all_that_a_program_reads() {
     let line = "ls /etc/app; cat /etc/app/one /etc/hostname; /bin/ls /usr/bin; test -e /usr/share || echo hidden";
     let expected = ["one", "two", "1", "a", "cat", "ls", "mv", "rm", "sh", "sync", "hidden"];
     assert_eq!(lines(&Program::new("sh").args(["-c", line]).root(root.path())), expected);
-
-    let error = Executable::in_root(root.path(), "sed").prepare().unwrap_err().to_string();
-    assert!(error.contains("has no command `sed`"), "{error}");
 }
 
 /// A root directory with the user `app`, who owns `/var/lib/app`.

@@ -11,6 +11,8 @@
 //! | `cache` | the unpacked images |
 //! | `fetch` | obtains an image from Docker, Podman or Skopeo |
 
+#![allow(clippy::disallowed_methods, reason = "images are unpacked on the host, before any run")]
+
 mod cache;
 mod config;
 mod fetch;

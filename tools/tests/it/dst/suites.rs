@@ -38,14 +38,14 @@ fn the_name_and_the_assertion_are_found_in_the_report_of_each_runner() {
     let node = "<testcase name='later'><skipped type='todo'/><failure message='no'/></testcase>\
                 <undefined><testcase classname='test' name='f.js'><failure message='hook'/></testcase></undefined>";
     let go = "<testcase classname='p' name='T'><failure message='Failed'>--- FAIL: T</failure></testcase>\
-              <testcase classname='p' name='T/x'><failure message='Failed'>=== RUN&#xA; t.go:7: no</failure></testcase>";
+              <testcase classname='p' name='T/x'><failure message='Failed'>=== RUN&#xA; t.go: no</failure></testcase>";
     for (elements, name, message) in [
         (pytest, "m.t", "assert 1 < 0"),
         (skipped, "t", "teardown"),
         (jest, "a b", "Expected: 1\n  Received: 2"),
         (node, "test.f.js", "hook"),
         ("<testcase name='t'><failure><![CDATA[1 < 0]]></failure></testcase>", "t", "1 < 0"),
-        (go, "p.T/x", "t.go:7: no"),
+        (go, "p.T/x", "t.go: no"),
     ] {
         assert_eq!(
             failure(&(suite(&report(elements)) + FAULT)),
