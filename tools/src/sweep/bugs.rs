@@ -98,6 +98,7 @@ pub(crate) struct Example {
     /// The signature of that kind.
     pub signature: String,
     /// Whether the run has an earlier failure.
+    #[serde(default)]
     pub is_later: bool,
     /// The virtual time of the failure.
     pub at_ns: u64,
