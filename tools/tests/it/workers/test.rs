@@ -44,12 +44,12 @@ fn outcome(command: &mut Command) -> (Option<i32>, String) {
 /// As [`run`] in a directory, with a `--timeout` that is long enough for a conclusive result.
 #[track_caller]
 pub(super) fn run_until_hang(directory: impl AsRef<Path>, line: &str, code: i32) -> String {
-    let (found, printed) = with_enough_time(|limit| {
+    with_enough_time(|limit| {
         let (found, printed) = outcome(command(&format!("{line} --timeout {limit}")).current_dir(&directory));
-        (found != Some(4) && !printed.contains("still making progress")).then_some((found, printed))
-    });
-    assert_eq!(found, Some(code), "{line}\n{printed}");
-    printed
+        println!("{line} --timeout {limit}\n{printed}");
+        // If the run with a breakpoint in the loop exceeds the limit too, the hang is reported.
+        (found == Some(code) && !printed.contains("still making progress")).then_some(printed)
+    })
 }
 
 #[test]
