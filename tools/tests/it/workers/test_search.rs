@@ -28,7 +28,7 @@ fn package(source: &str) -> TempDir {
 
 #[track_caller]
 fn dst(directory: impl AsRef<Path>, line: &str, code: i32) -> String {
-    run(command(line).current_dir(directory), code)
+    run(command(line).current_dir(directory.as_ref()), code)
 }
 
 #[test]
