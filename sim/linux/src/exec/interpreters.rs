@@ -5,7 +5,7 @@
 //! therefore sites, and a preemption there lets the timeout expire.
 //!
 //! CPython's timeout is 5 ms, and a node can afford only a few preemptions of that length. So its wait is ended early,
-//! which has the same effect as a smaller `sys.setswitchinterval` (`take_gil` in CPython 3.7 to 3.14).
+//! which has the same effect as a smaller `sys.setswitchinterval` (`take_gil` in CPython 3.11).
 
 use std::time::Duration;
 
