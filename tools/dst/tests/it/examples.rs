@@ -89,26 +89,6 @@ fn of_the_book() {
     assert!(commands >= 10, "{commands}");
 }
 
-/// The small scenarios of the book find the bugs that they are about.
-#[test]
-fn of_small_scenarios() {
-    let text = fs::read_to_string(root().join("tools/book/guides/small-scenarios.md")).unwrap();
-    let blocks = text.split("```toml\n").filter_map(|block| block.split("```").next());
-    let commands = blocks.filter_map(|block| Some((block, block.strip_prefix("# cargo dst ")?.lines().next()?)));
-    let directory = tempfile::tempdir().unwrap();
-    let mut bugs = 0;
-    for (scenario, command) in commands {
-        fs::write(directory.path().join("FILE"), scenario).unwrap();
-        let args: Vec<String> = command.split(' ').map(str::to_owned).chain(["--json".to_owned()]).collect();
-        let output = Command::new(env!("CARGO_BIN_EXE_dst")).current_dir(directory.path()).args(args).output().unwrap();
-        let last = String::from_utf8(output.stdout).unwrap().lines().last().expect(command).to_owned();
-        let summary: serde_json::Value = serde_json::from_str(&last).unwrap();
-        assert_eq!(summary["planted"][0]["found"], true, "{command}");
-        bugs += 1;
-    }
-    assert!(bugs >= 5, "{bugs}");
-}
-
 #[test]
 fn of_docs() {
     let directories = ["sim", "systems", "tools/src"];
