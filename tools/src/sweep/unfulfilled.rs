@@ -35,8 +35,11 @@ impl Summary {
         if kind == ObligationKind::Alternative || line.is_none() {
             return is_enough && obligation.runs >= SEVERAL;
         }
-        // Without `--seeds`, the speed of the host decides the number of runs.
-        is_enough || self.seeds.is_some() && attempts >= SEVERAL.min(runs)
+        match self.seeds {
+            Some(_) => attempts >= SEVERAL.min(runs),
+            // The speed of the host decides the number of runs, and should not decide the verdict.
+            None => is_enough && attempts >= SEVERAL,
+        }
     }
 
     fn describe_obligation(&self, row: &ScenarioRow, obligation: &Obligation) -> (Unmet, bool) {

@@ -48,6 +48,13 @@ fn a_fault_that_is_refused_or_hits_nothing_has_not_taken_effect() {
 }
 
 #[test]
+fn a_few_futile_attempts_in_many_runs_may_be_bad_luck() {
+    let rare = format!("{REFUSED}enabled.chance = 0.1\n{PAUSE}");
+    assert_has(&sweep(&rare, "--seeds 20").expect(Exit::Passed).out, &["never took effect", "1 short-sweep"]);
+    assert_has(&unmet(&rare, 100), &["`fault-1` (line 6) never took effect"]);
+}
+
+#[test]
 fn a_rate_of_errors_must_cause_one() {
     assert_has(&unmet("[network]\nloss = 1e-12", 20), &["`network.loss` (line 7) never happened"]);
 }
