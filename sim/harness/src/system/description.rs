@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use seedbed_core::api::probe::{PROBES, ProbeKind};
 use seedbed_core::base::Phase;
@@ -13,6 +13,7 @@ use seedbed_core::observation::event::{EVENTS, EventKind};
 use seedbed_core::programs::{DynExecutable, Runtime};
 use serde::Serialize;
 
+use super::instance::Schemas;
 use super::obligations::Declared;
 use super::planted::PlantedInfo;
 
@@ -31,6 +32,9 @@ pub struct Description {
     /// Whether its runs may continue from [snapshots](crate::Manifest::allow_snapshots).
     #[serde(skip)]
     pub(crate) allows_snapshots: bool,
+    /// The schemas from which swarms draw settings. They are kept because validation generates dozens of swarms.
+    #[serde(skip)]
+    pub(crate) inlined_schemas: OnceLock<Schemas>,
     /// The files and directories on the host that its programs mount or copy, as the system specifies them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub mounts: Vec<PathBuf>,

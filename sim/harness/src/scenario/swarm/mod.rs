@@ -81,8 +81,9 @@ impl<'a> Generator<'a> {
         description: &Description,
         phases: &mut Set<Phase>,
     ) -> Option<()> {
-        let mut generator = SchemaSettings::draft07().with(|it| it.inline_subschemas = true).into_generator();
-        let schemas = system.schemas(&mut generator);
+        let schemas = description.inlined_schemas.get_or_init(|| {
+            system.schemas(&mut SchemaSettings::draft07().with(|it| it.inline_subschemas = true).into_generator())
+        });
         let mut params: toml::Table = self.read("system")?;
         params.remove("name");
         let params = self.draw_settings("system", &schemas.params, params, &|params| system.refuses(params.clone()));
