@@ -17,6 +17,9 @@ struct Params {
     /// The arguments of the program.
     #[serde(default)]
     args: Vec<String>,
+    /// Whether the client, which is native, prints a line.
+    #[serde(default)]
+    prints: bool,
 }
 
 impl System for Ticking {
@@ -40,6 +43,9 @@ impl System for Ticking {
 
 /// A run without an operation would be vacuous.
 async fn read(cx: Client<Params>, _: NoArgs) {
+    if cx.params.prints {
+        eprintln!("the client reads");
+    }
     cx.invoke(RegisterOp::Read).ok(RegisterRet::Value(None));
 }
 

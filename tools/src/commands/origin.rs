@@ -102,7 +102,7 @@ pub(crate) fn record(
     limits: Limits,
     options: RecordOptions,
 ) -> Result<Recording> {
-    if let Some(report) = preflight::death(subject.task(), seed, workers, limits)? {
+    if let preflight::Trial::Died(report) = preflight::try_run(subject.task(), seed, workers, limits)? {
         let why = report.violations().chain(&report.known).next().map_or(String::new(), |failure| {
             format!("{}: {}", failure.signature, failure.explanation.lines().next().unwrap_or_default())
         });

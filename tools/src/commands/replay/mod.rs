@@ -9,7 +9,6 @@ mod drift;
 mod trace;
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -21,9 +20,7 @@ use seedbed::trace::Kind;
 use seedbed::{Outcome, Report, Reseed, RunError, RunOptions, Stream, Time};
 use serde_json::json;
 
-use crate::analysis::file_systems;
 use crate::base::exit::{BadInput, BadScenarios, Exit};
-use crate::base::observer::OnlyProgress;
 use crate::base::output::{self, Destination};
 use crate::base::text;
 use crate::catalog::bundled;
@@ -32,12 +29,11 @@ use crate::catalog::registry::Registry;
 use crate::catalog::scenarios::{self, Loaded};
 use crate::commands::console::Console;
 use crate::commands::flags::{CurrentBuild, LimitFlags, Planted, duration, named, stream};
-use crate::commands::preflight;
-use crate::exec::batch::Batch;
+use crate::commands::preflight::{self, Trial};
 use crate::exec::recording;
 use crate::exec::worker::Workers;
 use crate::exec::worker::task::Task;
-use crate::report::{self, run};
+use crate::report::run;
 use breakpoint::BreakAt;
 
 /// `dst replay`
@@ -199,29 +195,41 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
     let header = run::header(&loaded, seed, planted) + "\n";
 
     // A debugger must see a hang or an abort in its own process.
-    if args.break_at.is_none()
-        && let Some(report) = preflight::death(task.clone(), task_seed, workers, args.limits.get())?
-    {
-        return report_death(args, &report, &header, &plan.draws, planted, console);
+    let trial = match args.break_at {
+        Some(_) => Trial::Incomplete,
+        None => preflight::try_run(task.clone(), task_seed, workers, args.limits.get())?,
+    };
+    if let Trial::Died(report) = &trial {
+        return report_death(args, report, &header, &plan.draws, planted, console);
     }
 
     if !args.json {
         console.print(&header)?;
     }
-    let tracer = trace::Tracer::new(args, &nodes, console)?;
+    // A native run is always repeated. That costs little, and lets any debugger or profiler see it.
+    let is_watched = args.wants_trace() || args.freeze.is_some() || debugger::is_attached();
+    let report = match trial {
+        Trial::Finished(report) if report.has_programs() && !is_watched => *report,
+        _ => run_here(args, &task, seed, &nodes, console)?,
+    };
+    report_end(args, file.as_ref(), &report, &loaded, &task, console)
+}
+
+/// Makes the run in this process, and prints its trace.
+fn run_here(args: &ReplayArgs, task: &Task<'_>, seed: u64, nodes: &[String], console: &Console) -> Result<Report> {
+    let tracer = trace::Tracer::new(args, nodes, console)?;
     let options = RunOptions::default()
         .planted(&args.planted.names)
         .recorder(tracer.recorder())
         .freeze(args.freeze.is_some())
-        .reseed(reseed)
-        .model(args.file_system);
-    let report = seedbed::run(loaded.entry.system, &loaded.scenario, seed, options);
+        .reseed(task.reseed.map(|(_, reseed)| reseed))
+        .model(task.model);
+    let report = seedbed::run(task.system, &task.scenario, seed, options);
     tracer.finish()?;
-    let report = report.map_err(|error| match error {
+    report.map_err(|error| match error {
         RunError::Scenario(error) => BadScenarios::from(*error).into(),
         error => anyhow::Error::new(error),
-    })?;
-    report_end(args, file.as_ref(), &report, &loaded, &task, console, workers)
+    })
 }
 
 /// Writes the file of `--freeze` or `--keep`.
@@ -256,7 +264,6 @@ fn report_end(
     loaded: &Loaded<'_>,
     task: &Task<'_>,
     console: &Console,
-    workers: Workers,
 ) -> Result<Exit> {
     if !args.json {
         let after_trace = if args.wants_trace() { "\n" } else { "" };
@@ -267,23 +274,12 @@ fn report_end(
         print_draws(&report.draws, console)?;
     }
 
-    // A run is not rerun under other file systems if it is already a variant, or has a breakpoint.
-    let is_plain = args.reseed_at.is_none() && args.file_system.is_none() && args.break_at.is_none();
-    let batch = Batch::new(workers, args.limits.get(), Arc::new(OnlyProgress(Arc::new(console.clone()))));
-    let file_systems = if is_plain { file_systems::of(report, task, &batch)? } else { None };
-    if !args.json {
-        console.print(&report::file_systems::paragraph(file_systems.as_ref()))?;
-    }
-
     if let Some(file) = file {
         save(args, file, report, task, console)?;
     }
     let drift = drift::note(args, loaded, report);
     if args.json {
         let mut line = run::object(report, &task.planted);
-        if let Some(file_systems) = &file_systems {
-            line["file_systems"] = json!(file_systems);
-        }
         line["frozen"] = json!(args.freeze.as_ref().map(|file| file.display().to_string()));
         line["drift"] = json!(drift);
         console.json(&line)?;

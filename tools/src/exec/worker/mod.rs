@@ -70,6 +70,8 @@ pub(crate) enum Side {
     Measuring,
     /// Other variables, locale, time zone, working directory, thread count and addresses than the parent's.
     Second,
+    /// As `First`, for a worker that makes a single run, and so has no use for a snapshot.
+    Alone,
 }
 
 /// A run: a scenario and a seed.

@@ -68,7 +68,7 @@ const SECOND_ENVIRONMENT: [(&str, &str); 7] = [
 pub(crate) struct Launch {
     program: PathBuf,
     /// The encoded [`Request::Setup`] of each side, indexed by [`Side`].
-    setups: [Vec<u8>; 3],
+    setups: [Vec<u8>; 4],
     /// The encoded [`Request::Tasks`].
     tasks: Vec<u8>,
     /// The list from which workers are taken and to which they are returned, if they are reused.
@@ -106,7 +106,7 @@ impl Launch {
             let setup = Setup { memory, timeout, side, executables, variables: programs::variables() };
             frame(&Request::Setup(setup)).context("too many mounted files for one sweep")
         };
-        let setups = [setup(Side::First)?, setup(Side::Measuring)?, setup(Side::Second)?];
+        let setups = [setup(Side::First)?, setup(Side::Measuring)?, setup(Side::Second)?, setup(Side::Alone)?];
         let files = Watched::new(&Executables::provided());
         let tasks =
             frame(&Request::Tasks(tasks.iter().map(text).collect())).context("too many scenarios for one sweep")?;

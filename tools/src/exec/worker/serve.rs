@@ -107,7 +107,7 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
 
         // The second side makes each run from its start, so a comparison also shows that snapshots change nothing.
         let mut runner = InProcess::on(setup.side, &tasks);
-        runner.snapshots = (setup.side != Side::Second).then(|| snapshots.clone());
+        runner.snapshots = matches!(setup.side, Side::First | Side::Measuring).then(|| snapshots.clone());
         while let Some(request) = requests.next_if(|request| !matches!(request, Request::Tasks(_))) {
             if snapshots.is_cancelled() {
                 continue;

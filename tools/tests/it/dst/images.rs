@@ -95,17 +95,15 @@ fn a_missing_sync_of_the_directory_is_seen_only_on_posix() {
         format!("not seen on ext4, xfs, btrfs with 8 seeds (32 runs each; {on_posix} on posix)")
     );
     assert!(sweep.err.contains("unknown; now trying other file systems"), "the verdict comes first: {}", sweep.err);
-    for command in [format!("replay {run}"), format!("explain {run} --text")] {
-        let ended = case.dst(&command);
-        assert!(
-            ended.after("file systems: ").starts_with("not seen on ext4, xfs, btrfs with this one seed ("),
-            "{}",
-            ended.out
-        );
-    }
-    let replay = Case::new("directory", &states(100)).dst("replay @/store.toml 1");
+    let story = case.dst(&format!("explain {run} --text"));
+    assert!(
+        story.after("file systems: ").starts_with("not seen on ext4, xfs, btrfs with this one seed ("),
+        "{}",
+        story.out
+    );
+    let story = Case::new("directory", &states(100)).dst("explain @/store.toml 1 --text");
     let line = "not seen on ext4, xfs, btrfs with this one seed (1 run each, with all crash states)";
-    assert_eq!(replay.after("file systems: "), line);
+    assert_eq!(story.after("file systems: "), line);
 }
 
 #[test]
@@ -138,9 +136,9 @@ fn a_missing_sync_of_the_file_is_seen_on_all_and_each_can_be_replayed() {
         for line in others.iter().map(|it| it["replay"].as_str().unwrap().strip_prefix("cargo dst ").unwrap()) {
             assert_eq!(case.dst(&format!("{line} --json")).last()["identity"], failure["identity"], "{line}");
         }
-        let replay = case.dst(&format!("replay {run}"));
-        assert!(replay.after("file systems: ").starts_with("also on ext4") && !replay.out.contains("not seen"));
-        case.dst(replay.after("on ext4: cargo dst ")).expect(Exit::BugFound);
+        let story = case.dst(&format!("explain {run} --text"));
+        assert!(story.after("file systems: ").starts_with("also on ext4") && !story.out.contains("not seen"));
+        case.dst(story.after("on ext4: cargo dst ")).expect(Exit::BugFound);
     }
 }
 
@@ -149,6 +147,7 @@ fn a_failure_that_needs_no_lost_data_names_no_file_system() {
     for tables in [CRASH, &states(100)] {
         let case = Case::new("recovery", tables);
         let (failure, run) = case.failure();
-        assert!(failure.get("file_systems").is_none() && !case.dst(&format!("replay {run}")).out.contains("file sys"));
+        assert!(failure.get("file_systems").is_none());
+        assert!(!case.dst(&format!("explain {run} --text")).out.contains("file systems:"));
     }
 }

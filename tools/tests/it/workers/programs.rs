@@ -121,6 +121,16 @@ fn a_program_is_built_once_for_all_processes_and_may_reserve_more_than_the_memor
 }
 
 #[test]
+fn a_replay_has_the_same_result_in_a_worker_as_with_a_trace_and_loses_no_output() {
+    let project = Project::new();
+    let result = |flags| project.dst(&format!("replay stopped.toml 0 --json {flags}")).json().pop().unwrap();
+    assert_eq!(result(""), result("--trace"));
+
+    project.write("loud.toml", &project.read("calm.toml").replace("args = []", "prints = true"));
+    assert_eq!(project.dst("replay loud.toml 0").expect(0).times_said("the client reads"), 1);
+}
+
+#[test]
 fn a_program_that_does_not_build_is_bad_input_for_each_command_that_runs_it() {
     let project = Project::new();
     project.write("program/src/main.rs", "fn main() { missing() }");
