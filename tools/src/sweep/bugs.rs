@@ -127,7 +127,7 @@ pub(crate) struct Bugs {
 }
 
 impl Bugs {
-    /// Adds the failures of a run. Returns whether the earliest is a new bug.
+    /// Adds the failures of a run. Returns whether the earliest has not been the earliest of any other run.
     pub(crate) fn add_run(&mut self, scenario: usize, subject: &Subject<'_>, report: &Report) -> bool {
         let Some(failure) = &report.failure else { return false };
         let key = |signature: &str| (report.system.clone(), signature.to_owned());
@@ -140,10 +140,12 @@ impl Bugs {
         for later in bugs_of(report).skip(1) {
             self.add_failure(scenario, subject, report, later);
         }
-        self.add_failure(scenario, subject, report, failure)
+        let is_new = self.by_identity.get(&key(&failure.identity)).is_none_or(|bug| bug.best.is_later);
+        self.add_failure(scenario, subject, report, failure);
+        is_new
     }
 
-    fn add_failure(&mut self, scenario: usize, subject: &Subject<'_>, report: &Report, failure: &Failure) -> bool {
+    fn add_failure(&mut self, scenario: usize, subject: &Subject<'_>, report: &Report, failure: &Failure) {
         let best = Example {
             scenario,
             seed: report.seed,
@@ -165,7 +167,7 @@ impl Bugs {
             suspects: Suspect::of(scenario, report).map(|suspect| vec![suspect]),
             file_systems: None,
         };
-        self.insert((report.system.clone(), failure.identity.clone()), bug)
+        self.insert((report.system.clone(), failure.identity.clone()), bug);
     }
 
     /// Adds the bugs of other runs.
@@ -178,14 +180,12 @@ impl Bugs {
         }
     }
 
-    /// Adds runs with one bug. Returns whether the bug is new.
-    fn insert(&mut self, key: (String, String), bug: Bug) -> bool {
-        if let Some(known) = self.by_identity.get_mut(&key) {
-            known.add(bug);
-            return false;
+    /// Adds runs with one bug.
+    fn insert(&mut self, key: (String, String), bug: Bug) {
+        match self.by_identity.get_mut(&key) {
+            Some(known) => known.add(bug),
+            None => _ = self.by_identity.insert(key, bug),
         }
-        self.by_identity.insert(key, bug);
-        true
     }
 
     /// Removes the best example of a hang, and returns it. The next best run takes its place, if there is one.

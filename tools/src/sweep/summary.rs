@@ -273,7 +273,8 @@ impl Summary {
         let complete = asked == Some(totals.made());
 
         let mut bugs: Vec<_> = totals.bugs.by_identity.into_iter().collect();
-        bugs.sort_by_key(|(_, bug)| (bug.best.scenario, bug.best.seed));
+        // A test that fails only after another one probably has the same cause, so it is listed last.
+        bugs.sort_by_key(|(_, bug)| (bug.best.is_later, bug.best.scenario, bug.best.seed));
         let failures = bugs.into_iter().map(|((system, identity), bug)| {
             let repeats = !totals.unrepeated.contains(&(bug.best.scenario, bug.best.seed));
             failure(system, identity, bug, repeats, swept)

@@ -124,6 +124,14 @@ fn the_blocks_of_the_shop_are_real() {
     let consoles = blocks(&text).filter(|(kind, _)| *kind == "console");
     let commands: usize = consoles.map(|(_, body)| shell.check_block(body)).sum();
     assert!(commands >= 10, "{commands}");
+
+    // One bug can fail all tests. So each of the bugs that the tutorial does not follow must also be found alone.
+    let others = [("stale-price", "PricesAreCurrent"), ("lost-job", "OrdersAreShipped"), ("old-address", "Health")];
+    for (bug, test) in others {
+        shell.check(&format!("PLANTED={bug} dst new scenario compose.yaml {bug}"), "...\n");
+        let expected = format!("...\n  program:test:shop.Test{test}  programs, …\n...\nFAIL, …\n");
+        shell.check(&format!("dst sweep scenarios/programs/{bug}.toml --seeds 50 --fail-fast"), &expected);
+    }
 }
 
 const SHOP: &str = "tools/book/tutorial/compose.md";
