@@ -130,7 +130,10 @@ impl Store {
         let copied = match stored.fill_buf()? {
             start if start.starts_with(GZIP_MAGIC) => io::copy(&mut MultiGzDecoder::new(stored), &mut layer),
             start if start.starts_with(ZSTD_MAGIC) => {
-                return Err(Error::other(format!("expected gzip or no compression, found zstd in the layer `{name}`")));
+                let remedy = "convert the image with `skopeo copy --dest-compress-format gzip`";
+                return Err(Error::other(format!(
+                    "expected gzip or no compression, found zstd in the layer `{name}`; {remedy}"
+                )));
             }
             _ => io::copy(&mut stored, &mut layer),
         };
