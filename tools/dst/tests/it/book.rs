@@ -5,6 +5,7 @@
 //! | `console` | each `$` command is run as it is, and prints the shown lines in order; it fails if they say `FAIL` |
 //! | a command in it that runs `gdb` or a large scenario | is run only by an ignored test |
 //! | the same, on the pages of the course and of the shop | is run only by an ignored test, in a copy of their example |
+//! | `console shop`, in the README | is run after the page of the shop |
 //! | `toml`, `c` | is written to the file that its first line names, for later commands |
 //! | `console installed`, and a file such as `go installed` | the same, but only by an ignored test, in an empty directory |
 //! | `rust` | is an excerpt of the template of `dst new system`, or of the example programs |
@@ -121,7 +122,9 @@ fn the_blocks_of_the_shop_are_real() {
     // Someone may have followed the tutorial in the original.
     shell.check(&format!("cp -R '{}'/* . && rm -rf scenarios small.toml", example.display()), "");
     let text = fs::read_to_string(root().join(SHOP)).unwrap();
-    let consoles = blocks(&text).filter(|(kind, _)| *kind == "console");
+    let readme = fs::read_to_string(root().join("README.md")).unwrap();
+    let of_readme = blocks(&readme).filter(|(kind, _)| *kind == "console shop");
+    let consoles = blocks(&text).filter(|(kind, _)| *kind == "console").chain(of_readme);
     let commands: usize = consoles.map(|(_, body)| shell.check_block(body)).sum();
     assert!(commands >= 10, "{commands}");
 
@@ -197,7 +200,7 @@ fn check_page(text: &str) -> usize {
                     line.trim().to_owned()
                 });
             }
-            ("sh", _) => {}
+            ("sh" | "console shop", _) => {}
             (kind, _) => panic!("no test for a block of the kind `{kind}`"),
         }
     }
