@@ -69,6 +69,7 @@ jobs:
           - peers
           - macos
           - aarch64
+          - processors
           - slurm
           - kubernetes
           - differential

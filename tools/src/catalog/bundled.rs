@@ -156,6 +156,7 @@ pub(crate) fn choose(scenario: &Path, system: &dyn DynSystem, is_current: bool, 
     if system.description().executables.is_empty() || !bundle.join(MANIFEST).exists() {
         return executables::prepare([system], observer).map(drop);
     }
+    executables::check_host(&system.description())?;
     let damaged = |file: &Path, why: &dyn std::fmt::Display| {
         let title = format!("the bundle `{}` is damaged: `{}`: {why}", bundle.display(), file.display());
         BadInput::error(title, "copy the whole bundle directory, or run with --current-build")

@@ -39,6 +39,7 @@ pub(crate) fn prepare<'a>(
     let systems: Vec<Description> = systems.iter().map(|system| system.description()).collect();
     let mut declared: BTreeMap<String, (&dyn DynExecutable, &Description)> = BTreeMap::new();
     for system in &systems {
+        check_host(system)?;
         for executable in &system.executables {
             let name = executable.name().to_owned();
             let (first, first_system) = declared.entry(name.clone()).or_insert((&**executable, system));
@@ -73,6 +74,13 @@ pub(crate) fn prepare<'a>(
         Some(MissingMount { title, help, .. }) => Err(BadInput::error(title, help)),
         None => Ok(paths),
     }
+}
+
+/// Fails if a system has programs, and this host cannot run any.
+pub(super) fn check_host(system: &Description) -> Result<()> {
+    let Some(executable) = system.executables.first() else { return Ok(()) };
+    let help = "see \"Supported hosts\" in the book";
+    executable.runtime().check_host().map_err(|error| BadInput::error(error.to_string(), help))
 }
 
 /// A mount that this host does not have, and the texts of the error.

@@ -75,6 +75,13 @@ impl Serialize for dyn DynExecutable {
 
 /// The layer that runs programs. The harness asks it for the names that a trigger may wait for.
 pub trait Runtime {
+    /// Checks that this host can run programs.
+    ///
+    /// # Errors
+    ///
+    /// Fails if its kernel or its processor lacks a feature.
+    fn check_host(&self) -> Result<(), ExecutableError>;
+
     /// Returns the names of all system calls that are simulated.
     fn system_calls(&self) -> Vec<&'static str>;
 

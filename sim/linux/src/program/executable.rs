@@ -102,7 +102,7 @@ impl Executable {
     }
 
     fn locate(&self) -> Result<PathBuf, ExecutableError> {
-        loader::check_platform().map_err(|error| ExecutableError(error.to_string()))?;
+        Linux.check_host()?;
         let path = match &self.source {
             Source::Cargo(directory, bin) => super::cargo::build(directory, bin)?,
             Source::Tests(directory, flags) => {
@@ -158,6 +158,10 @@ impl DynExecutable for Executable {
 struct Linux;
 
 impl Runtime for Linux {
+    fn check_host(&self) -> Result<(), ExecutableError> {
+        loader::check_platform().map_err(|error| ExecutableError(error.to_string()))
+    }
+
     fn system_calls(&self) -> Vec<&'static str> {
         crate::syscalls::names().collect()
     }

@@ -51,15 +51,13 @@
 //!
 //! # The processor
 //!
-//! So that programs choose the same code paths on every host, Seedbed hides AVX and later processor features from
-//! glibc, Go, the JVM and OpenSSL. It does so by setting the environment variables `GLIBC_TUNABLES`, `GODEBUG`,
-//! `JAVA_TOOL_OPTIONS` and `OPENSSL_ia32cap`. A value given with [`Program::env`] is appended to the first three of
-//! these variables, but replaces the last one.
+//! So that programs choose the same code paths on every host, they see one fixed processor, with x86-64-v3 and AES.
+//! The instructions `cpuid`, `xgetbv`, `xsave`, `xrstor`, `rdpid`, `lsl`, `rdrand` and `rdseed` are emulated in
+//! executables and libraries. The processor's number is always 0, and its random numbers come from the seed.
 //!
-//! The instructions `cpuid`, `rdpid`, `lsl`, `rdrand` and `rdseed` are emulated in executables and libraries. The
-//! processor's number is therefore always 0, and its random numbers, which C++'s `std::random_device` returns, come
-//! from the seed. Generated code and functions without an unwind table are out of reach. A sweep with `--verify`
-//! detects a program that depends on these instructions there.
+//! Generated code, functions without an unwind table, and libraries that check their own code are out of reach. The
+//! variables `JAVA_TOOL_OPTIONS` and `OPENSSL_ia32cap` therefore hide AVX and later features from the JVM and from
+//! BoringSSL. A value given with [`Program::env`] is appended to the first, but replaces the second.
 //!
 //! Two readings of `rdtsc` always differ, and a loop that only counts `pause` instructions takes virtual time. So a
 //! runtime that calibrates its timer or its spin waits gets a plausible result.

@@ -7,6 +7,7 @@
 //! The way in is [`switch`] and then [`enter`]. The way back is either the [`gate`], to which the program jumps, or one
 //! of the handlers in [`signals`].
 
+pub(crate) mod processor;
 pub(crate) mod registers;
 mod signals;
 mod ticks;
@@ -14,10 +15,9 @@ mod vdso;
 
 use std::arch::x86_64::CpuidResult;
 use std::arch::{asm, naked_asm};
-use std::collections::BTreeMap;
 use std::mem::offset_of;
 use std::ops::Range;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::OnceLock;
 
 use platform::dispatch::{PR_SET_SYSCALL_USER_DISPATCH, trap_system_calls};
 pub use registers::{Counters, Fault};
@@ -102,7 +102,7 @@ pub fn check_platform() -> Result<(), LoadError> {
     require_features(result == 0)
 }
 
-/// Fails unless the host has both Syscall User Dispatch and FSGSBASE.
+/// Fails unless the host has Syscall User Dispatch, FSGSBASE, and the features of the fixed [`processor`].
 ///
 /// `has_dispatch` is whether the caller's prctl(2) has succeeded. If not, its error must still be in `errno`.
 fn require_features(has_dispatch: bool) -> Result<(), LoadError> {
@@ -111,12 +111,13 @@ fn require_features(has_dispatch: bool) -> Result<(), LoadError> {
     if !has_dispatch && error.raw_os_error().is_some_and(is_denial) {
         return Err(LoadError::denied("prctl(PR_SET_SYSCALL_USER_DISPATCH)", &error));
     }
+    processor::check_host()?;
 
     // SAFETY: the call only reads the auxiliary vector of the process.
     if has_dispatch && unsafe { libc::getauxval(libc::AT_HWCAP2) } & HWCAP2_FSGSBASE != 0 {
         return Ok(());
     }
-    let help = "use Linux 5.11 or later, without valgrind, gVisor or an emulator";
+    let help = "use Linux 5.11 or later, without valgrind, gVisor or qemu-user";
     let text = format!("programs need Syscall User Dispatch and FSGSBASE, but this host lacks one of them: {help}");
     Err(LoadError::Host(text))
 }
@@ -264,7 +265,7 @@ unsafe extern "C" fn enter() {
         "mov eax, {components}; xor edx, edx; xrstor64 [rsi]",
         "mov rax, [rdi + 8 * 17]; and eax, {flags}; push rax; popfq",
         "jmp 3f",
-        "2: ldmxcsr [rdi + {mxcsr}]; fldcw [rdi + {fcw}]",
+        "2: ldmxcsr [rdi + {mxcsr}]; fldcw [rdi + {fcw}]; vzeroupper",
         ".irp n, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15; pxor xmm\\n, xmm\\n; .endr",
         // The simulator's `memcpy` uses these, and the frame of a signal would show what it has copied.
         "cmp byte ptr [rip + {host} + {has_avx512}], 0; je 3f",
@@ -330,34 +331,6 @@ unsafe extern "C" fn leave() {
         fs = const offset_of!(Host, fs),
         continuation = const offset_of!(Host, continuation),
     )
-}
-
-/// What `cpuid` puts into eax, ebx, ecx and edx on the host's processor number 0. In a virtual machine the instruction
-/// takes many microseconds, so each answer is kept.
-pub(crate) fn cpuid(leaf: u32, subleaf: u32) -> [u32; 4] {
-    // See "CPUID" in volume 2A of Intel's SDM, and appendix E of volume 3 of AMD's APM.
-    const FEATURES: u32 = 1;
-    const TOPOLOGIES: [u32; 3] = [0xB, 0x1F, 0x8000_0026];
-    const AMD_IDENTIFIERS: u32 = 0x8000_001E;
-    /// The cache needs a limit, because a program may leave any value in ecx for a leaf that ignores it.
-    const MAX_KEPT: usize = 1024;
-    static KEPT: Mutex<BTreeMap<(u32, u32), [u32; 4]>> = Mutex::new(BTreeMap::new());
-
-    let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
-    if kept.len() == MAX_KEPT {
-        kept.clear();
-    }
-    *kept.entry((leaf, subleaf)).or_insert_with(|| {
-        let CpuidResult { eax, ebx, ecx, edx } = std::arch::x86_64::__cpuid_count(leaf, subleaf);
-        // The fields that are cleared here, such as the APIC id, identify the processor that happens to execute the
-        // instruction.
-        match leaf {
-            FEATURES => [eax, ebx & 0x00FF_FFFF, ecx, edx],
-            AMD_IDENTIFIERS => [0, ebx & !0xFF, ecx & !0xFF, edx],
-            _ if TOPOLOGIES.contains(&leaf) => [eax, ebx, ecx, 0],
-            _ => [eax, ebx, ecx, edx],
-        }
-    })
 }
 
 /// Copies bytes, and returns how many were not copied, like Linux's `copy_from_user`.

@@ -2,6 +2,7 @@
 
 use std::cell::OnceCell;
 use std::fmt::{self, Display, Formatter};
+use std::ops::Range;
 
 use addr2line::gimli::{self, BaseAddresses, EhFrame, EhFrameHdr, EndianSlice, ParsedEhFrameHdr, UnwindSection};
 use object::LittleEndian as Le;
@@ -38,6 +39,7 @@ pub(crate) struct Object<'a> {
     sections: SectionTable<'a, FileHeader64<Le>>,
     debug: OnceCell<Option<DebugContext<'a>>>,
     unwind_tables: OnceCell<Option<UnwindTables<'a>>>,
+    unwound_ranges: OnceCell<Vec<Range<u64>>>,
     pub go: Option<FunctionTable<'a>>,
 }
 
@@ -64,6 +66,7 @@ impl<'a> Object<'a> {
             sections,
             debug: OnceCell::new(),
             unwind_tables: OnceCell::new(),
+            unwound_ranges: OnceCell::new(),
             go: FunctionTable::of(file),
         })
     }
@@ -96,9 +99,15 @@ impl<'a> Object<'a> {
         if let Some(function) = self.go.as_ref().and_then(|table| table.function_at(address)) {
             return Some(Function { addresses: function.addresses, symbol: Some(function.name), is_go: true, file });
         }
-        let UnwindTables { index, frames, bases } = self.unwind_tables()?;
-        let entry = index.table()?.fde_for_address(frames, bases, address, EhFrame::cie_from_offset).ok()?;
-        Some(Function { addresses: entry.initial_address()..entry.end_address(), symbol: None, is_go: false, file })
+        let addresses = if let Some(UnwindTables { index, frames, bases }) = self.unwind_tables() {
+            let entry = index.table()?.fde_for_address(frames, bases, address, EhFrame::cie_from_offset).ok()?;
+            entry.initial_address()..entry.end_address()
+        } else {
+            // GCC gives a statically linked executable no index.
+            let ranges = self.unwound_ranges.get_or_init(|| file.unwound_ranges().unwrap_or_default());
+            ranges.iter().find(|range| range.contains(&address))?.clone()
+        };
+        Some(Function { addresses, symbol: None, is_go: false, file })
     }
 
     pub(crate) fn unwind_tables(&self) -> Option<&UnwindTables<'a>> {

@@ -25,9 +25,15 @@ const SELF_CHECK: &[u8] = b"FIPS integrity test failed";
 /// What an emulated instruction does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Emulation {
-    /// `cpuid`, some of whose results contain the number of the processor that executes it.
+    /// `cpuid`.
     Identify,
-    /// `rdpid`, or `lsl`, which reads that number from the limit of a segment.
+    /// `xgetbv`, which reads the components that `xsave` stores.
+    Components,
+    /// `xsave`. The dynamic linker sizes its area by `cpuid`, so the further components of the host would overflow it.
+    Save,
+    /// `xrstor`, which may access those components even if the area does not hold them.
+    Restore,
+    /// `rdpid`, or `lsl`, which reads the number of the processor from the limit of a segment.
     ProcessorNumber,
     /// `rdrand` or `rdseed`.
     Random,
@@ -45,16 +51,22 @@ pub(crate) struct Emulated {
     pub first_byte: u8,
 }
 
-/// The first two bytes of each opcode, and the least value of the byte after them.
-const OPCODES: [([u8; 2], u8); 4] = [
+/// The first two bytes of an opcode, and a test of the byte after them.
+type Opcode = ([u8; 2], fn(&u8) -> bool);
+
+const OPCODES: [Opcode; 6] = [
     // `cpuid`.
-    ([0x0F, 0xA2], 0),
+    ([0x0F, 0xA2], |_| true),
+    // `xgetbv`.
+    ([0x0F, 0x01], |next| *next == 0xD0),
+    // These ModR/M bytes select `xsave` or `xrstor` among the instructions with this opcode.
+    ([0x0F, 0xAE], |next| matches!(next >> 4, 0x2 | 0x6 | 0xA)),
     // `lsl`. A ModR/M byte from 0xC0 on names a register.
-    ([0x0F, 0x03], 0xC0),
-    // A ModR/M byte from 0xF0 on selects `rdrand`, `rdseed` or `rdpid` among the instructions with this opcode.
-    ([0x0F, 0xC7], 0xF0),
+    ([0x0F, 0x03], |next| *next >= 0xC0),
+    // A ModR/M byte from 0xF0 on selects `rdrand`, `rdseed` or `rdpid`.
+    ([0x0F, 0xC7], |next| *next >= 0xF0),
     // `pause`.
-    ([0xF3, 0x90], 0),
+    ([0xF3, 0x90], |_| true),
 ];
 
 /// The emulated instructions of a file, in the order of their addresses.
@@ -65,8 +77,8 @@ pub(super) fn find(file: &MappedFile) -> Vec<Emulated> {
     let mut functions = BTreeMap::new();
     for load in elf.loads().filter(|load| load.p_flags(Le) & PF_X == PF_X) {
         let code = load.data(Le, file.bytes()).unwrap_or_default();
-        for (opcode, least) in &OPCODES {
-            let offsets = memmem::find_iter(code, opcode).filter(|offset| code.get(offset + 2) >= Some(least));
+        for (opcode, is_next) in &OPCODES {
+            let offsets = memmem::find_iter(code, opcode).filter(|offset| code.get(offset + 2).is_some_and(is_next));
             let found = offsets.filter_map(|offset| object.function_at(load.p_vaddr(Le) + offset as u64));
             functions.extend(found.map(|function| (function.addresses.start, function)));
         }
@@ -94,6 +106,9 @@ fn classify(code: &[Instruction]) -> Option<(Emulation, Instruction)> {
     let (last, before) = code.split_last()?;
     match last.mnemonic() {
         Mnemonic::Cpuid => Some((Emulation::Identify, *last)),
+        Mnemonic::Xgetbv => Some((Emulation::Components, *last)),
+        Mnemonic::Xsave | Mnemonic::Xsave64 => Some((Emulation::Save, *last)),
+        Mnemonic::Xrstor | Mnemonic::Xrstor64 => Some((Emulation::Restore, *last)),
         Mnemonic::Rdpid | Mnemonic::Lsl => Some((Emulation::ProcessorNumber, *last)),
         Mnemonic::Rdrand | Mnemonic::Rdseed => Some((Emulation::Random, *last)),
         // A loop without a condition waits for something else than a count.

@@ -96,7 +96,7 @@ impl MappedFile {
     }
 
     /// The addresses that each frame description entry (FDE) of `.eh_frame` covers.
-    fn unwound_ranges(&self) -> Option<Vec<Range<u64>>> {
+    pub(super) fn unwound_ranges(&self) -> Option<Vec<Range<u64>>> {
         let sections = self.sections()?;
         let (_, section) = sections.section_by_name(Le, b".eh_frame")?;
         let frames = EhFrame::new(section.data(Le, self.bytes()).ok()?, gimli::LittleEndian);

@@ -4,10 +4,10 @@
 use iced_x86::{Instruction, Mnemonic, Register};
 
 use super::{Context, Trap};
-use crate::arch;
+use crate::arch::processor;
 use crate::arch::registers::*;
 use crate::elf::emulated::{Emulated, Emulation};
-use crate::space::{AddressSpace, Memory};
+use crate::space::{AddressSpace, BadAddress, Memory};
 
 /// The index of each general register in [`Registers::general`], in the order of their encodings.
 const BY_ENCODING: [usize; 16] = [RAX, RCX, RDX, RBX, RSP, RBP, RSI, RDI, R8, R9, R10, R11, R12, R13, R14, R15];
@@ -19,25 +19,46 @@ const ARITHMETIC_FLAGS: usize = 0x8D5;
 
 impl Context {
     /// Performs an emulated instruction, or returns the trap with which the caller of the loader must do that.
-    pub(super) fn emulate(&mut self, Emulated { kind, instruction, .. }: &Emulated) -> Option<Trap> {
+    pub(super) fn emulate(&mut self, emulated: &Emulated, memory: Memory) -> Result<Option<Trap>, BadAddress> {
+        let Emulated { kind, instruction, .. } = emulated;
         let general = &mut self.registers.general;
         match kind {
-            Emulation::Random => return Some(Trap::Random),
-            Emulation::Delay => return Some(Trap::Delay),
+            Emulation::Random => return Ok(Some(Trap::Random)),
+            Emulation::Delay => return Ok(Some(Trap::Delay)),
             Emulation::Identify => {
-                let results = arch::cpuid(general[RAX] as u32, general[RCX] as u32);
+                let results = processor::cpuid(general[RAX] as u32, general[RCX] as u32);
                 [general[RAX], general[RBX], general[RCX], general[RDX]] = results.map(|value| value as usize);
-                general[RIP] += instruction.len();
             }
+            Emulation::Components => [general[RAX], general[RDX]] = [processor::XCR0 as usize, 0],
+            Emulation::Save => self.xsave(memory, self.operand_address(instruction)?)?,
+            Emulation::Restore => self.xrstor(memory, self.operand_address(instruction)?)?,
             Emulation::ProcessorNumber => {
                 // `lsl` reports its success in this flag.
                 if instruction.mnemonic() == Mnemonic::Lsl {
                     general[FLAGS] |= ZERO_FLAG;
                 }
-                self.complete(instruction, 0);
+                self.set_operand(instruction, 0);
             }
         }
-        None
+        self.registers.general[RIP] += instruction.len();
+        Ok(None)
+    }
+
+    /// The address of the first operand of the next instruction.
+    fn operand_address(&self, instruction: &Instruction) -> Result<usize, BadAddress> {
+        let value = |register| match register {
+            Register::FS => Some(self.registers.fs),
+            Register::DS | Register::SS => Some(0),
+            _ => {
+                let encoding = (register as usize).checked_sub(Register::RAX as usize)?;
+                Some(self.registers.general[*BY_ENCODING.get(encoding)?])
+            }
+        };
+        let address = instruction.virtual_address(0, 0, |register, _, _| Some(value(register)? as u64));
+        // The instruction was decoded at its link-time address.
+        let bias = self.instruction().wrapping_sub(instruction.ip() as usize);
+        let address = address.ok_or(BadAddress)? as usize;
+        Ok(if instruction.is_ip_rel_memory_operand() { address.wrapping_add(bias) } else { address })
     }
 
     /// Completes the instruction of a [`Trap::Random`], which reports success and this value.
@@ -46,7 +67,8 @@ impl Context {
         // `rdrand` and `rdseed` report success in the carry flag, and clear the other arithmetic flags.
         self.registers.general[FLAGS] &= !ARITHMETIC_FLAGS;
         self.registers.general[FLAGS] |= CARRY_FLAG;
-        self.complete(&emulated.instruction, value as usize);
+        self.set_operand(&emulated.instruction, value as usize);
+        self.registers.general[RIP] += emulated.instruction.len();
     }
 
     /// Completes the `pause` of a [`Trap::Delay`].
@@ -55,8 +77,8 @@ impl Context {
         self.registers.general[RIP] += PAUSE_LEN;
     }
 
-    /// Writes the first operand of an instruction, which is a general register, and goes on to the next instruction.
-    fn complete(&mut self, instruction: &Instruction, value: usize) {
+    /// Writes the first operand of an instruction, which is a general register.
+    fn set_operand(&mut self, instruction: &Instruction, value: usize) {
         // The decoder lists the registers by width, and then by encoding. A write to 32 bits clears the upper half.
         let register = instruction.op0_register();
         let (first_of_width, written_bits, kept_bits) = if register >= Register::RAX {
@@ -70,7 +92,6 @@ impl Context {
 
         let destination = &mut self.registers.general[BY_ENCODING[encoding]];
         *destination = (*destination & kept_bits) | (value & written_bits);
-        self.registers.general[RIP] += instruction.len();
     }
 
     /// The length of the next instruction, if it reads the time-stamp counter.

@@ -5,10 +5,12 @@
 //! | `emulation` | the instructions that a thread does not execute itself |
 //! | `sigframe` | the frame of a signal, with which a thread enters and leaves a handler |
 //! | `spin` | stops a thread that spins on plain loads |
+//! | `xsave` | the vector registers, in a format that does not depend on the host |
 
 mod emulation;
 mod sigframe;
 mod spin;
+mod xsave;
 
 pub use sigframe::{Delivery, MIN_SIGNAL_STACK, SignalStack, SignalState};
 use spin::{Outcome, Samples};
@@ -158,7 +160,7 @@ impl Context {
             if let Some(one_shot) = space.one_shot_at(instruction) {
                 one_shot.remove();
             }
-            return self.emulate(emulated);
+            return self.emulate(emulated, space.memory()).unwrap_or_else(|_| Some(self.signal(fault, space)));
         }
 
         if space.pass_one_shot(instruction) {

@@ -18,13 +18,8 @@ const RED_ZONE: usize = 128;
 /// The most bytes of stack that the delivery of a signal takes: `AT_MINSIGSTKSZ`.
 pub const MIN_SIGNAL_STACK: usize = (size_of::<Frame>() + size_of::<Vectors>() + RED_ZONE + 128).next_multiple_of(16);
 
-// Offsets in the area of `xsave` (Intel SDM, volume 1, sections 10.5.1 and 13.4).
-const FCW: usize = 0;
-const LAST_X87_INSTRUCTION: std::ops::Range<usize> = 6..24;
-const MXCSR: usize = 24;
-const LEGACY_REGISTERS: std::ops::Range<usize> = 0..416;
+/// The offset of the bytes that `xsave` leaves to software.
 const SOFTWARE_BYTES: usize = 464;
-const HEADER: std::ops::Range<usize> = 512..576;
 
 // Linux stores these numbers before and after the extended components, to mark them as present.
 const FP_XSTATE_MAGIC1: u32 = 0x4650_5853;
@@ -98,14 +93,6 @@ pub struct Delivery {
     pub saved: SignalState,
 }
 
-fn set<const N: usize>(vectors: &mut Vectors, offset: usize, bytes: [u8; N]) {
-    vectors.0[offset..offset + N].copy_from_slice(&bytes);
-}
-
-fn get<const N: usize>(vectors: &Vectors, offset: usize) -> [u8; N] {
-    *vectors.0[offset..].first_chunk().expect("the field lies in the area")
-}
-
 impl Context {
     /// Pushes the frame of a signal, and lets the thread continue in its handler.
     ///
@@ -146,7 +133,7 @@ impl Context {
             context.trap_number = fault.trap_number;
             context.fault_address = fault.address;
         }
-        memory.write_bytes(vectors_at, &self.saved_vectors().0)?;
+        memory.write_bytes(vectors_at, &self.vectors_of_frame().0)?;
         memory.write(vectors_at + size_of::<Vectors>(), FP_XSTATE_MAGIC2)?;
         memory.write(frame_at, Frame { restorer: delivery.restorer, context, information: delivery.information })?;
 
@@ -163,31 +150,13 @@ impl Context {
     }
 
     /// The vector registers as a frame has them. The area has the same size on every processor.
-    pub(crate) fn saved_vectors(&self) -> Vectors {
-        let mut vectors = Vectors([0; _]);
-        // A thread that has called the gate expects only its control words back. For one that a signal has stopped,
-        // only the registers are copied: the rest of the saved area holds state of the host, such as protection keys.
-        if self.registers.is_trapped {
-            let used = u64::from_ne_bytes(get(&self.registers.vectors, HEADER.start));
-            let extended = arch::extended_components().iter().filter(|(bit, _)| used & bit != 0);
-            for range in extended.map(|(_, range)| range.clone()).chain([LEGACY_REGISTERS]) {
-                vectors.0[range.clone()].copy_from_slice(&self.registers.vectors.0[range]);
-            }
-        }
-
-        // All components are marked as used. Whether the processor marks one that has only zeros depends on when it was
-        // last saved, which differs between runs.
-        set(&mut vectors, HEADER.start, arch::enabled_components().to_ne_bytes());
-        set(&mut vectors, FCW, (self.registers.fcw as u16).to_ne_bytes());
-        set(&mut vectors, MXCSR, self.registers.mxcsr.to_ne_bytes());
-        // The last x87 instruction may be one of the simulator, whose addresses differ between processes.
-        vectors.0[LAST_X87_INSTRUCTION].fill(0);
-
+    fn vectors_of_frame(&self) -> Vectors {
+        let mut vectors = self.saved_vectors();
         // Linux's `struct _fpx_sw_bytes`: `magic1`, `extended_size`, the two halves of `xfeatures`, and `xstate_size`.
         let size = size_of::<Vectors>() as u32;
         let software = [FP_XSTATE_MAGIC1, size + 4, arch::COMPONENTS as u32, 0, size];
         for (index, word) in software.into_iter().enumerate() {
-            set(&mut vectors, SOFTWARE_BYTES + 4 * index, word.to_ne_bytes());
+            vectors.set(SOFTWARE_BYTES + 4 * index, word.to_ne_bytes());
         }
         vectors
     }
@@ -205,19 +174,8 @@ impl Context {
         if context.vectors != 0 {
             vectors.0 = memory.read(context.vectors)?;
         }
-
-        // `xrstor` faults on a reserved bit, and on a component that the processor lacks.
-        let components = u64::from_ne_bytes(get(&vectors, HEADER.start)) & arch::enabled_components();
-        vectors.0[HEADER].fill(0);
-        set(&mut vectors, HEADER.start, components.to_ne_bytes());
-        self.registers.mxcsr = u32::from_ne_bytes(get(&vectors, MXCSR)) & 0xFFFF;
-        self.registers.fcw = u16::from_ne_bytes(get(&vectors, FCW)).into();
-        set(&mut vectors, MXCSR, self.registers.mxcsr.to_ne_bytes());
-
+        self.restore_vectors(vectors);
         self.registers.general = context.general;
-        *self.registers.vectors = vectors;
-        // This makes the next switch restore the vector registers and the flags too.
-        self.registers.is_trapped = true;
         Ok(SignalState { mask: context.mask, stack: context.stack })
     }
 }

@@ -310,6 +310,27 @@ fn the_name_server_knows_the_nodes() {
     assert_eq!(lines(&program.args(["a", "A.", "1.0.0.10.in-addr.arpa", "b"])), ["1", "1", "97", "-1"]);
 }
 
+/// `.ci/run processors` runs the same program on processors of both vendors.
+#[test]
+fn programs_see_one_fixed_processor() {
+    let expected = [
+        "Simulated processor",
+        "cpuid: 46080 bytes, hash cc221768",
+        "XCR0 is 0x7, and both halves of ymm1 come back",
+        "xsave: 832 bytes, hash 49f37268",
+        "signal frame: 2692 bytes, hash 0e78dd01",
+        "AT_HWCAP2 0, AT_MINSIGSTKSZ 3392",
+        "caches of 32, 256 and 8192 KiB",
+        "Haswell 1, AVX2 1, AVX-512 0",
+    ];
+    let host = tempfile::tempdir().unwrap();
+    for linking in ["-Wl,-z,lazy", "-static"] {
+        let path = compile(&host.path().join(linking), include_str!("../../programs/probes/processor.c"), &[linking]);
+        assert_eq!(lines(&Program::new(path)), expected, "{linking}");
+    }
+    assert_eq!(lines(&shell("grep -m 1 -ow 'avx.' /proc/cpuinfo")), ["avx2"]);
+}
+
 #[test]
 fn the_processor_has_one_number_and_its_random_numbers_come_from_the_seed() {
     let source = r#"

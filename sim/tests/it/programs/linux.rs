@@ -66,7 +66,7 @@ fn arguments_and_variables_come_from_the_caller_alone() {
             && line.contains(r#"("B", "x=y"), ("A", "2")"#)
     );
     let names = Vec::from_iter(line.split("(\"").skip(1).filter_map(|variable| variable.split('"').next())).join(" ");
-    assert_eq!(names, "ANTITHESIS_SDK_LOCAL_OUTPUT PATH B A GLIBC_TUNABLES GODEBUG JAVA_TOOL_OPTIONS OPENSSL_ia32cap");
+    assert_eq!(names, "ANTITHESIS_SDK_LOCAL_OUTPUT PATH B A JAVA_TOOL_OPTIONS OPENSSL_ia32cap");
 }
 
 #[test]

@@ -132,7 +132,7 @@ fn java_fails_at_an_uncaught_exception_although_other_threads_go_on() {
     }
 }
 
-/// Checks that a runtime sees no AVX2, or no FMA which came with that, unless the program asks for it.
+/// Checks that a runtime sees no AVX2, unless the program asks for it.
 fn hides_avx2(program: Program, (name, value): (&str, &str), shows_it: fn(&str) -> bool) {
     let sees_it = |program: &Program| {
         let (lines, code) = run(program, 1, Policy::Random).value;
@@ -140,16 +140,7 @@ fn hides_avx2(program: Program, (name, value): (&str, &str), shows_it: fn(&str) 
         lines.iter().any(|line| shows_it(line))
     };
     assert!(!sees_it(&program));
-    assert_eq!(sees_it(&program.env(name, value)), is_x86_feature_detected!("avx2"));
-}
-
-#[test]
-fn glibc_sees_a_fixed_processor() {
-    let (directory, source) = (tempfile::tempdir().unwrap(), format!("{SOURCES}/probes/features.c"));
-    assert!(Command::new("cc").arg(source).current_dir(&directory).status().unwrap().success());
-    hides_avx2(Program::new(directory.path().join("a.out")), ("GLIBC_TUNABLES", "glibc.cpu.hwcaps=-RTM,"), |it| {
-        it == "1"
-    });
+    assert!(sees_it(&program.env(name, value)));
 }
 
 #[test]
@@ -166,7 +157,8 @@ fn openssl_sees_a_fixed_processor() {
 #[ignore = "needs Go: .ci/run programs_go"]
 fn go_sees_a_fixed_processor() {
     for program in go_subjects("features") {
-        hides_avx2(program.arg("features"), ("GODEBUG", "cpu.all=on"), |line| line.ends_with("5e+08"));
+        let (lines, _) = run(&program.arg("sleeps").env("GODEBUG", "cpu.avx2=on,cpu.adx=on"), 1, Policy::Random).value;
+        assert_eq!(lines[0], "GODEBUG: can not enable \"adx\", missing CPU support");
     }
 }
 

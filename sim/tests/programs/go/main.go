@@ -4,7 +4,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"math"
 	"net"
 	"net/http"
 	"os"
@@ -19,7 +18,7 @@ import (
 
 func main() {
 	map[string]func(){"web": web, "collects": collects, "waits": waits, "panics": panics, "unlocks": unlocks,
-		"recovers": recovers, "spawns": spawns, "features": features, "races": races, "spins": spins,
+		"recovers": recovers, "spawns": spawns, "races": races, "spins": spins,
 		"gives-up": givesUp, "sleeps": sleeps}[os.Args[1]]()
 }
 
@@ -132,11 +131,6 @@ func spawns() {
 	sleeper.Start()
 	time.AfterFunc(time.Second, func() { sleeper.Process.Kill() })
 	fmt.Println(sleeper.Wait())
-}
-
-// features prints a number whose last digit is 5 if the runtime uses FMA, and otherwise 8 (Go 1.19 and 1.26).
-func features() {
-	fmt.Println(math.Exp(19))
 }
 
 // races prints 20 unless an update is lost between two critical sections.

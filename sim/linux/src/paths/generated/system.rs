@@ -60,13 +60,13 @@ fn boot_id() -> String {
     uuid(words.into_iter().flat_map(u64::to_le_bytes))
 }
 
-/// The flags are those of every x86-64 processor. The instruction `cpuid` shows the real ones.
 fn cpuinfo(thread: &Thread) -> String {
     let cpus = thread.process.program().cpus;
+    let model = loader::cpuinfo();
     let describe = |cpu| {
         format!(
-            "processor\t: {cpu}\nmodel name\t: Simulated processor\ncpu MHz\t\t: 1000.000\nphysical id\t: 0\n\
-             siblings\t: {cpus}\ncore id\t\t: {cpu}\ncpu cores\t: {cpus}\nflags\t\t: fpu tsc cx8 cmov mmx fxsr sse sse2 lm\n\n"
+            "processor\t: {cpu}\n{model}cpu MHz\t\t: 1000.000\nphysical id\t: 0\n\
+             siblings\t: {cpus}\ncore id\t\t: {cpu}\ncpu cores\t: {cpus}\n\n"
         )
     };
     (0..cpus).map(describe).collect()
