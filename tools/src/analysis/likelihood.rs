@@ -15,8 +15,8 @@ use crate::exec::subject::Subject;
 use crate::exec::worker::Run;
 use crate::exec::worker::task::Task;
 
-/// The default of `--moments`.
-pub(crate) const MOMENTS: u16 = 12;
+/// The number of evenly spaced times at which a run is reseeded.
+const MOMENTS: u64 = 12;
 /// The default of `--tries`.
 pub(crate) const TRIES: u16 = 8;
 
@@ -46,16 +46,16 @@ pub(crate) struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// Samples `count` times before the failure, then half as many within the steepest rise.
-    pub(crate) fn measure(&self, batch: &Batch, count: u64) -> Result<Vec<Sample>> {
-        let mut progress = batch.observer.search((count + count / 2) * self.tries);
-        progress.now(format!("reseeding at {count} times"));
+    /// Samples [`MOMENTS`] times before the failure, then half as many within the steepest rise.
+    pub(crate) fn measure(&self, batch: &Batch) -> Result<Vec<Sample>> {
+        let mut progress = batch.observer.search((MOMENTS + MOMENTS / 2) * self.tries);
+        progress.now(format!("reseeding at {MOMENTS} times"));
         let end = self.failure.at_ns.max(1);
-        let mut samples = self.rates(&mut *progress, batch, spread(0, end, count))?;
+        let mut samples = self.rates(&mut *progress, batch, spread(0, end, MOMENTS))?;
         // The failure is certain at its own time, and the steepest rise may come just before.
         let certain = Sample { at_ns: end, failed: self.tries, first_pass: None };
         if let Some((from, to)) = steepest(&[&samples[..], &[certain]].concat()) {
-            let mut times = spread(from, to, count / 2 + 1);
+            let mut times = spread(from, to, MOMENTS / 2 + 1);
             // The first time is `from`, which has been sampled.
             times.remove(0);
             samples.extend(self.rates(&mut *progress, batch, times)?);

@@ -94,6 +94,17 @@ fn the_help_lists_at_most_fourteen_commands() {
 }
 
 #[test]
+fn there_are_at_most_123_flags() {
+    let mut flags = BTreeMap::new();
+    collect(&Cli::command(), &mut flags);
+    // An alias is not a further flag.
+    flags.retain(|name, uses| uses.iter().any(|place| place.flag.get_long() == Some(name)));
+    // Clap adds `--version` itself.
+    let count = flags.len() + 1;
+    assert!(count <= 123, "there are {count} flags, so remove one before adding another: {:?}", flags.keys());
+}
+
+#[test]
 fn clap_accepts_the_definitions() {
     Cli::command().debug_assert();
 }

@@ -262,7 +262,7 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
         ["check", flags @ ..] if flags.iter().all(|flag| flag.starts_with("--")) => &[SCENARIO],
         ["compare", ..] if !has("--seeds") => &["--seeds", "1"],
         ["shrink", ..] => &["--shrink-runs", "2"],
-        ["explain", ..] if has("--likelihood") => &["--moments", "2", "--tries", "1"],
+        ["explain", ..] if has("--likelihood") => &["--tries", "1"],
         _ => &[],
     };
     args.extend(more.iter().map(|word| (*word).to_owned()));

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::ExplainArgs;
 use crate::analysis::failing;
-use crate::analysis::likelihood::{MOMENTS, Sample, Search, TRIES};
+use crate::analysis::likelihood::{Sample, Search, TRIES};
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::stream;
@@ -28,10 +28,6 @@ pub(super) struct LikelihoodArgs {
     /// Reseed only this random stream (unstable)
     #[arg(long, value_name = "STREAM", requires = "likelihood", value_parser = stream())]
     only: Option<Stream>,
-    /// The number of points in time at which to reseed the run (unstable)
-    #[arg(long, value_name = "N", requires = "likelihood", default_value_t = MOMENTS)]
-    #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
-    moments: u16,
     /// The number of reseeded runs at each point (unstable)
     #[arg(long, value_name = "N", requires = "likelihood", default_value_t = TRIES)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
@@ -48,7 +44,7 @@ impl LikelihoodArgs {
         batch: &Batch,
     ) -> Result<Chart<'a>> {
         let (seed, only, tries) = (report.seed, self.only, self.tries.into());
-        let samples = Search { subject, seed, failure, only, tries }.measure(batch, self.moments.into())?;
+        let samples = Search { subject, seed, failure, only, tries }.measure(batch)?;
         Ok(Chart { samples, tries, failure, faults: &report.faults, only, replay: subject.replay_line(seed) })
     }
 }

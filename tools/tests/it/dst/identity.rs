@@ -210,7 +210,7 @@ fn shrinking_keeps_the_planted_bug_that_caused_the_failure() {
     directory.dst(&format!("replay @/small.toml {}", shrunk["seed"]), Exit::Passed);
     assert!(directory.dst("sweep @/small.toml --seeds 1", Exit::Passed).err.contains("add --planted twins.early"));
     for command in
-        ["explain @/small.toml --text", "explain @/small.toml --likelihood --text --moments 1", "shrink @/small.toml"]
+        ["explain @/small.toml --text", "explain @/small.toml --likelihood --text --tries 1", "shrink @/small.toml"]
     {
         assert!(directory.dst(command, Exit::Passed).out.contains("linearizable"), "{command}");
     }

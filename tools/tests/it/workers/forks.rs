@@ -195,7 +195,7 @@ fn searches_keep_their_workers_and_find_what_they_find_without_snapshots() {
     let path = directory.path().join("store.toml");
     let small = directory.path().join("small.toml");
     for line in [
-        format!("explain {} {seed} --likelihood --moments 3 --tries 3 --text --jobs 1", path.display()),
+        format!("explain {} {seed} --likelihood --tries 2 --text --jobs 1", path.display()),
         format!("shrink {} {seed} --shrink-runs 20 --jobs 1 --output {}", path.display(), small.display()),
     ] {
         let (ended, [workers, _, continuations]) = count_processes(&directory, &line);
