@@ -44,31 +44,28 @@ fn operations_during_a_fault_are_counted_by_client_also_in_a_frozen_run() {
 }
 
 #[test]
-fn links_fail_only_in_the_main_phase_unless_the_scenario_asks_otherwise() {
+fn links_fail_only_in_the_main_phase() {
     let setup = "[[workload]]\nname = 'probe'\nphase = 'setup'\n";
     for (key, counter) in [("loss", "net.lost"), ("corrupt", "net.corrupted")] {
-        let under = |more: &str| run(&scenario("", "", &format!("[network]\n{key} = 1.0\n{more}")), 1, <_>::default());
-        let healed = under(setup);
+        let healed = run(&scenario("", "", &format!("[network]\n{key} = 1.0\n{setup}")), 1, <_>::default());
         assert_eq!(signature(&healed), None, "{key}");
         assert!(healed.counters[counter] > 100, "{key}");
-        assert!(under(&format!("quiet.{key} = 1.0")).failure.is_some(), "{key}");
     }
 }
 
 #[test]
-fn disks_fail_only_in_the_main_phase_unless_the_scenario_asks_otherwise() {
+fn disks_fail_only_in_the_main_phase() {
     for (key, counter) in [("write_error", "disk.write_errors"), ("sync_error", "disk.sync_errors")] {
         // The main phase is over before the first request arrives, and the clients still run after it.
-        let errors = |main: &str, more: &str| {
+        let errors = |main: &str| {
             let text = format!(
-                "[system]\nname = 'toy'\n[run]\nmain = '{main}'\n[disk]\n{key} = 1.0\n{more}\n[[workload]]\nname = 'load'"
+                "[system]\nname = 'toy'\n[run]\nmain = '{main}'\n[disk]\n{key} = 1.0\n[[workload]]\nname = 'load'"
             );
             let report = run(&Scenario::parse("disks.toml", &text).unwrap(), 1, RunOptions::default());
             report.counters.get(counter).copied().unwrap_or(0)
         };
-        assert!(errors("1s", "") > 0, "{key}");
-        assert_eq!(errors("1us", ""), 0, "{key}");
-        assert!(errors("1us", &format!("quiet.{key} = 1.0")) > 0, "{key}");
+        assert!(errors("1s") > 0, "{key}");
+        assert_eq!(errors("1us"), 0, "{key}");
     }
 }
 

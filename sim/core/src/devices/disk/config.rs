@@ -43,12 +43,6 @@ pub struct DiskConfig {
     pub lying_sync: bool,
     /// The size in bytes of the unit that a crash never tears: 1, 8, 512 or 4096.
     pub atomic: u16,
-    /// Settings that apply before and after the main phase of a scenario. In those phases, the error probabilities,
-    /// `corrupt_read` and `misdirect` are 0 unless this table sets them.
-    ///
-    /// A [`Simulation`](crate::driver::simulation::Simulation) has no phases and ignores this table.
-    #[serde(skip_serializing_if = "DiskPatch::is_empty")]
-    pub quiet: DiskPatch,
     #[doc(hidden)]
     #[serde(skip)]
     pub non_exhaustive: (),
@@ -73,7 +67,6 @@ impl Default for DiskConfig {
             misdirect: 0.0,
             lying_sync: false,
             atomic: 512,
-            quiet: DiskPatch::default(),
             non_exhaustive: (),
         }
     }
@@ -115,7 +108,7 @@ impl DiskConfig {
         };
         match phase {
             Phase::Main => self,
-            Phase::Setup | Phase::Final => reliable.patched(&self.quiet),
+            Phase::Setup | Phase::Final => reliable,
         }
     }
 
@@ -195,10 +188,6 @@ pub struct DiskPatch {
 }
 
 impl DiskPatch {
-    fn is_empty(&self) -> bool {
-        *self == DiskPatch::default()
-    }
-
     /// Whether a successful sync may lose or misplace data with this patch.
     pub(crate) fn can_lose_silently(&self) -> bool {
         DiskConfig::default().patched(self).can_lose_silently()

@@ -43,12 +43,6 @@ pub struct LinkConfig {
     /// A [`Simulation`](crate::driver::simulation::Simulation) ignores this table.
     #[serde(skip_serializing_if = "LinkPatch::is_empty")]
     pub clients: LinkPatch,
-    /// Settings that apply before and after the main phase of a scenario. In those phases, `loss`, `duplicate`,
-    /// `reorder` and `corrupt` are 0 unless this table sets them.
-    ///
-    /// A [`Simulation`](crate::driver::simulation::Simulation) has no phases and ignores this table.
-    #[serde(skip_serializing_if = "LinkPatch::is_empty")]
-    pub quiet: LinkPatch,
     #[doc(hidden)]
     #[serde(skip)]
     pub non_exhaustive: (),
@@ -81,7 +75,6 @@ impl Default for LinkConfig {
             order: Order::Any,
             delay_loopback: false,
             clients: LinkPatch::default(),
-            quiet: LinkPatch::default(),
             non_exhaustive: (),
         }
     }
@@ -101,9 +94,7 @@ impl LinkConfig {
     pub(crate) fn during(self, phase: Phase) -> LinkConfig {
         match phase {
             Phase::Main => self,
-            Phase::Setup | Phase::Final => {
-                LinkConfig { loss: 0.0, duplicate: 0.0, reorder: 0.0, corrupt: 0.0, ..self }.patched(&self.quiet)
-            }
+            Phase::Setup | Phase::Final => LinkConfig { loss: 0.0, duplicate: 0.0, reorder: 0.0, corrupt: 0.0, ..self },
         }
     }
 

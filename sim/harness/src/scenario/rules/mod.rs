@@ -7,7 +7,6 @@ mod triggers;
 
 use std::ops::Range;
 
-use seedbed_core::api::fs::DiskConfig;
 use seedbed_core::api::net::LinkConfig;
 use seedbed_core::base::{Problem, Time};
 use toml::Spanned;
@@ -187,12 +186,10 @@ impl Rules<'_> {
 
     fn properties(&mut self) {
         let (network, disk) = (self.plan.network.get_ref(), &self.plan.disk);
-        let problems: [(&[&str], _); 5] = [
+        let problems: [(&[&str], _); 3] = [
             (&["network"], network.problem()),
             (&["disk"], disk.problem()),
             (&["network", "clients"], LinkConfig::default().patched(&network.clients).problem()),
-            (&["network", "quiet"], LinkConfig::default().patched(&network.quiet).problem()),
-            (&["disk", "quiet"], DiskConfig::default().patched(&disk.quiet).problem()),
         ];
         for (table, problem) in problems {
             if let Some(Problem { key, title, expected }) = problem {
