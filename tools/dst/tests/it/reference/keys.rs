@@ -43,7 +43,7 @@ const fn section(definition: &'static str, heading: &'static str, noun: &'static
     Section { definition, heading, noun, page }
 }
 
-const SECTIONS: [Section; 12] = [
+const SECTIONS: [Section; 13] = [
     section("Swarm", "`[swarm]`", "table", "[Swarms](scenarios/swarm.md)"),
     section("RunTable", "`[run]`", "table", "[Run settings](scenarios/run.md)"),
     section("LinkConfig", "`[network]`", "table", "[Network](scenarios/network.md)"),
@@ -52,6 +52,7 @@ const SECTIONS: [Section; 12] = [
     section("CrashStatesTable", "`[crash_states]`", "table", "[Crash states](scenarios/crash-states.md)"),
     section("WorkloadTable", "`[[workload]]`", "table", "[Workloads](scenarios/workload.md)"),
     section("FaultRule", "`[[fault]]`", "table", "[Faults](scenarios/fault.md)"),
+    section("When", "Triggers", "trigger", "[Triggers](scenarios/fault.md#triggers)"),
     section("Action", "Kinds of fault", "fault", "[Kinds of fault](scenarios/fault.md#kinds-of-fault)"),
     section("Expect", "`[expect]`", "table", "[Expectations](scenarios/expect.md)"),
     section("Replay", "`[replay]`", "table", "[Recorded and frozen runs](scenarios/replay.md)"),
