@@ -4,6 +4,7 @@ mod assertions;
 mod breakpoints;
 mod conformance;
 mod differential;
+mod errnos;
 mod failures;
 mod host;
 mod images;
