@@ -10,6 +10,5 @@ pub mod code;
 pub mod dispatch;
 pub mod errno;
 pub mod fatal;
-pub mod processor;
 pub mod snapshot;
 pub mod waker;

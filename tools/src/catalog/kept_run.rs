@@ -9,28 +9,31 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 use seedbed::scenario::Replay;
-use seedbed::{Report, Scenario};
+use seedbed::{DynSystem, Report, Scenario};
 use toml::de::DeTable;
 
 use crate::base::output::{Destination, Kind};
 use crate::base::text;
+use crate::catalog::inputs;
 
 /// The text of a new corpus entry for a run: its scenario, with a new `[replay]` table at the end.
-pub(crate) fn text(scenario: &Scenario, planted: &[String], report: &Report) -> String {
+pub(crate) fn text(scenario: &Scenario, system: &dyn DynSystem, planted: &[String], report: &Report) -> String {
     let origin = text::toml_comment(&format!("Kept from {}.", scenario.path()));
-    let tables = without_replay_table(scenario.source());
+    let tables = without_table(&without_table(scenario.source(), "replay"), "inputs");
     let replay = Replay { seed: report.seed, planted: planted.to_vec(), digest: Some(report.digest.clone()) };
-    format!("{origin}\n{}\n\n{replay}", tables.trim())
+    let text = format!("{origin}\n{}\n\n{replay}", tables.trim());
+    // The only input of a native system is its build, which the entry is meant to outlive.
+    if report.has_programs() { inputs::append(&text, system, report) } else { text }
 }
 
-/// Removes the lines that define the `[replay]` table, whether it has a header, dotted keys or braces.
-fn without_replay_table(source: &str) -> String {
+/// Removes the lines that define a table, whether it has a header, dotted keys or braces.
+fn without_table(source: &str, name: &str) -> String {
     let mut spans: Vec<Range<usize>> = Vec::new();
     if let Ok(document) = DeTable::parse(source)
-        && let Some((key, replay)) = document.get_ref().get_key_value("replay")
+        && let Some((key, table)) = document.get_ref().get_key_value(name)
     {
-        spans.extend([key.span(), replay.span()]);
-        let entries = replay.get_ref().as_table().into_iter().flatten();
+        spans.extend([key.span(), table.span()]);
+        let entries = table.get_ref().as_table().into_iter().flatten();
         spans.extend(entries.map(|(key, value)| key.span().start..value.span().end));
     }
     let mut kept = String::new();
@@ -86,7 +89,7 @@ mod tests {
             "replay.seed = 1\nreplay.digest = ''\n",
             "",
         ] {
-            assert_eq!(without_replay_table(&format!("# why\n{replay}{system}")), format!("# why\n{system}"));
+            assert_eq!(without_table(&format!("# why\n{replay}{system}"), "replay"), format!("# why\n{system}"));
         }
     }
 }

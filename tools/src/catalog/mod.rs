@@ -9,11 +9,13 @@
 //! | `kept_run` | the files of runs that are kept as regression tests |
 //! | `programs` | the built-in systems and the layer that runs programs, which a build may lack |
 //! | `executables` | the current builds of the programs that systems run |
+//! | `inputs` | what a recorded run has used, and what differs in its replay |
 //! | `bundled` | the copies of those programs that the bundle of a failure keeps |
 //! | `snapshot` | the copies that the shards of a sweep run on a cluster |
 
 pub(crate) mod bundled;
 pub(crate) mod executables;
+pub(crate) mod inputs;
 pub(crate) mod kept_run;
 pub(crate) mod presets;
 pub(crate) mod programs;

@@ -1,5 +1,6 @@
 //! Finds scenario files, reads them, and validates them against their systems.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -58,6 +59,8 @@ pub(crate) struct Loaded<'a> {
     pub frozen: Option<Frozen>,
     /// The `[replay]` table.
     pub replay: Option<Replay>,
+    /// The table `[inputs]`.
+    pub inputs: BTreeMap<String, String>,
     /// The `[expect]` table, with its implied bounds.
     pub expect: seedbed::scenario::Expect,
     /// Warnings about settings that can have no effect.
@@ -235,7 +238,15 @@ fn load_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Result<Loaded<'a
         (Some(entry), Some(scenario)) if !findings.has_errors() => {
             let plan = scenario.plan(0)?;
             let expect = seedbed::scenario::Expect { sweep: plan.expect_sweep(), ..plan.expect };
-            Ok(Loaded { scenario, entry, frozen: plan.frozen, replay: plan.replay, expect, warnings: findings })
+            Ok(Loaded {
+                scenario,
+                entry,
+                frozen: plan.frozen,
+                replay: plan.replay,
+                inputs: plan.inputs,
+                expect,
+                warnings: findings,
+            })
         }
         _ => Err(findings),
     }

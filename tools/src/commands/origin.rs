@@ -4,14 +4,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use seedbed::Report;
-use seedbed::scenario::Frozen;
 
 use crate::analysis::failing::{FailingRun, unfinished_error};
 use crate::base::exit::{BadInput, BadScenarios};
 use crate::base::text;
-use crate::catalog::bundled;
 use crate::catalog::registry::Registry;
 use crate::catalog::scenarios;
+use crate::catalog::{bundled, inputs};
 use crate::commands::console::Console;
 use crate::commands::flags::RunArgs;
 use crate::commands::preflight;
@@ -113,17 +112,6 @@ pub(crate) fn record(
     Ok(run)
 }
 
-/// A clause to append to the possible causes of a changed digest, if a run of programs was frozen on another processor.
-/// Otherwise the text is empty.
-pub(crate) fn or_other_processor(frozen: &Frozen, report: &Report) -> String {
-    match (&frozen.processor, &report.programs.processor) {
-        (Some(then), Some(now)) if then != now => {
-            format!(", or a program depends on the processor, which was `{then}` and is now `{now}`")
-        }
-        _ => String::new(),
-    }
-}
-
 /// Rejects an outdated bundle. A frozen file may be edited, but a bundle must reproduce its recorded run, unless
 /// other programs are asked for.
 ///
@@ -139,9 +127,7 @@ pub(crate) fn check_bundle(subject: &Subject<'_>, args: &RunArgs, report: &Repor
     }
     let title = format!("the bundle `{}` no longer reproduces its recorded run", args.scenario.display());
     let again = text::replay_line(&frozen.scenario, frozen.seed, &frozen.planted);
-    let why = or_other_processor(frozen, report);
-    Err(BadInput::error(
-        title,
-        format!("the bundle was written by a different build{why}; check whether the seed still fails: {again}"),
-    ))
+    let why = inputs::difference(&subject.loaded.inputs, subject.loaded.entry.system, report);
+    let why = why.as_deref().unwrap_or("the bundle was edited, or its run depends on this host");
+    Err(BadInput::error(title, format!("{why}; check whether the seed still fails: {again}")))
 }

@@ -12,6 +12,7 @@ use seedbed::Report;
 use seedbed::trace::Record;
 
 use crate::base::output::Kind;
+use crate::catalog::inputs;
 use crate::exec::recording::{self, RecordOptions, Recording, is_shown};
 use crate::exec::worker::task::Task;
 use crate::report::{explain, partial, run};
@@ -64,7 +65,8 @@ pub(crate) fn write(task: &Task<'_>, seed: u64, directory: &Path) -> Result<Repo
 
     partial::write_history(&directory.join("history.jsonl"), run.report.history.as_deref().unwrap_or_default())?;
 
-    fs::write(directory.join("frozen.toml"), run.report.frozen.as_deref().unwrap_or_default())?;
+    let frozen = run.report.frozen.as_deref().unwrap_or_default();
+    fs::write(directory.join("frozen.toml"), inputs::append(frozen, task.system, &run.report))?;
     fs::write(directory.join(PAGE), Kind::Page.marked(explain::page::html(&run, None)?))?;
     if let Some(details) = run::details(&run.report) {
         fs::write(directory.join(DETAILS), serde_json::to_string_pretty(details)? + "\n")?;

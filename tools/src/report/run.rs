@@ -198,7 +198,6 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
     });
     if report.has_programs() {
         object["host_files"] = json!(report.programs.files.read);
-        object["processor"] = json!(report.programs.processor);
     }
     if !report.programs.unmatched_replies.is_empty() {
         object["unmatched_replies"] = json!(report.programs.unmatched_replies);

@@ -23,6 +23,8 @@ pub struct HostFiles {
     pub absent: BTreeSet<PathBuf>,
     /// The directories whose entries were listed.
     pub listed: BTreeSet<PathBuf>,
+    /// The files that were read or absent, in the order of their first use.
+    pub order: Vec<PathBuf>,
 }
 
 impl HostFiles {
@@ -31,6 +33,8 @@ impl HostFiles {
 
     /// Adds the files of another run.
     pub fn include(&mut self, other: &HostFiles) {
+        let is_new = |path: &&PathBuf| !self.read.contains_key(*path) && !self.absent.contains(*path);
+        self.order.extend(other.order.iter().filter(is_new).cloned());
         self.read.extend(other.read.clone());
         self.unread.extend(other.unread.clone());
         self.unread.retain(|path, _| !self.read.contains_key(path));
@@ -38,6 +42,13 @@ impl HostFiles {
         self.links.extend(other.links.clone());
         self.absent.extend(other.absent.clone());
         self.listed.extend(other.listed.clone());
+    }
+
+    /// Notes that the lookup of a path has failed.
+    pub fn note_absent(&mut self, path: &Path) {
+        if self.absent.insert(path.to_owned()) {
+            self.order.push(path.to_owned());
+        }
     }
 
     /// Notes that a program has found a directory.
@@ -57,6 +68,7 @@ impl HostFiles {
         if self.read.get(path).is_none_or(|known| known != hash) {
             self.read.insert(path.to_owned(), hash.to_owned());
             self.unread.remove(path);
+            self.order.extend((hash != HostFiles::DIRECTORY).then(|| path.to_owned()));
         }
     }
 }

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | [`DynExecutable`], [`Runtime`] | an executable that a system declares, and the layer that runs it |
 //! | [`Executables`] | where the runs of this process find their executables |
-//! | [`HostFiles`], [`processor`] | what a run has used of the host |
+//! | [`HostFiles`] | what a run has used of the host |
 //! | [`Choices`] | what the seed could vary in a test |
 //! | [`CodeMeter`], [`ReachedCode`], [`CodeMap`] | code coverage |
 //! | [`RunningThread`] | a thread at a breakpoint of a replay |
@@ -22,7 +22,6 @@ use std::path::PathBuf;
 pub use executables::Executables;
 pub use files::HostFiles;
 pub use platform::code::{BlockLine, CodeMap, CodeMeter, MappedFunction, ReachedBlocks, ReachedCode, SourceFile};
-pub use platform::processor::describe as processor;
 use serde::{Deserialize, Serialize, Serializer};
 
 /// What the seed could vary in the run of a test. It tells whether further seeds are worth their cost.

@@ -130,8 +130,6 @@ pub struct Report {
 pub struct ProgramsReport {
     /// The files of the host on which the digest depends.
     pub files: HostFiles,
-    /// The host's processor, if the run had programs. Programs may select their code by the processor's features.
-    pub processor: Option<String>,
     /// What programs requested but were denied, although a real host might provide it. This includes calls such as
     /// `io_uring_setup` and, for a program with an overlay, paths outside
     /// the overlay. The feature probes that common runtimes make at every start are omitted.
@@ -171,8 +169,7 @@ impl ProgramsReport {
     /// Takes what is known at the end of the phases. The other fields also depend on the checks.
     pub(super) fn at_end(world: &mut World) -> ProgramsReport {
         let files = std::mem::take(&mut world.host.files);
-        let processor = (!files.read.is_empty()).then(|| programs::processor().to_owned());
-        ProgramsReport { files, processor, missed_probes: world.probes.of_programs.missed(), ..Default::default() }
+        ProgramsReport { files, missed_probes: world.probes.of_programs.missed(), ..Default::default() }
     }
 }
 
@@ -301,7 +298,6 @@ impl Judged<'_> {
             planted: run.variant.planted.clone(),
             failpoints: failpoints.clone(),
             world: format!("{world:032x}"),
-            processor: self.ended.programs.processor.clone(),
         };
         let mut plan = run.plan.clone().with_defaults(instance.as_ref());
         // A minimum stays only if this run failed by it: otherwise it would fail the file once a fault is removed or

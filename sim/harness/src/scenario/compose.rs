@@ -88,6 +88,7 @@ impl Composer<'_> {
         }
         // It identifies a run of the base.
         base.remove("replay");
+        base.remove("inputs");
         merge::overlay(&mut base, tree, "");
         Ok(base)
     }

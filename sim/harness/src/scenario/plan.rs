@@ -67,6 +67,9 @@ pub struct Plan {
     /// `digest`.
     #[serde(default)]
     pub replay: Option<Replay>,
+    /// (Unstable) The hash of each input of a recorded run. A replay that diverges names the first that differs.
+    #[serde(default)]
+    pub inputs: BTreeMap<String, String>,
     /// Every draw that was made: its key path, such as `system.servers` or `fault[cut].at`, and its value as TOML.
     #[serde(skip)]
     pub draws: Vec<(String, String)>,
@@ -574,9 +577,6 @@ pub struct Frozen {
     pub failpoints: Vec<String>,
     /// The world digest of the original run, in hexadecimal. A replay must match it.
     pub world: String,
-    /// The host's processor in the original run, if the run had programs. It is reported if a replay on another
-    /// processor differs.
-    pub processor: Option<String>,
 }
 
 /// `[replay]`: one run of the scenario, usually the failing run that `dst shrink` produced.

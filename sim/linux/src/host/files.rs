@@ -240,7 +240,7 @@ fn find(host: &Executables, path: &Path, links: Links) -> io::Result<Found> {
     } else if host.unlisted.contains(path) {
         listed(Entry::Directory)
     } else {
-        let note_absent = |_: &_| _ = world::try_with(|world| world.host.files.absent.insert(path.to_owned()));
+        let note_absent = |_: &_| _ = world::try_with(|world| world.host.files.note_absent(path));
         look_up(path, &real_path(host, path), links).inspect_err(note_absent)?
     };
 

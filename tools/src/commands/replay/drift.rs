@@ -4,8 +4,8 @@ use seedbed::Report;
 
 use super::ReplayArgs;
 use crate::base::text;
+use crate::catalog::inputs;
 use crate::catalog::scenarios::Loaded;
-use crate::commands::origin::or_other_processor;
 
 /// A note if the replay differs from the run that the file records. The replay's verdict counts all the same.
 pub(super) fn note(args: &ReplayArgs, loaded: &Loaded<'_>, report: &Report) -> Option<String> {
@@ -13,25 +13,30 @@ pub(super) fn note(args: &ReplayArgs, loaded: &Loaded<'_>, report: &Report) -> O
         return None;
     }
     if let Some(frozen) = &loaded.frozen {
-        let system = if !report.has_programs() { "the system" } else { "the system, its programs" };
         return (frozen.world != report.world).then(|| {
-            format!(
-                "this run differs from the frozen run: its world digest was {}, and is now {}; the file, {system} or \
-                 the simulator has changed{}",
-                frozen.world,
-                report.world,
-                or_other_processor(frozen, report)
-            )
+            let (then, now, cause) = (&frozen.world, &report.world, cause(loaded, report));
+            format!("this run differs from the frozen run: its world digest was {then}, and is now {now}; {cause}")
         });
     }
-    let (kept, digest) = (loaded.kept_run()?, loaded.expected_digest()?);
+    let kept = loaded.kept_run()?;
+    let digest = kept.digest.as_deref()?;
     let is_that_run = kept.seed == report.seed && kept.planted == args.planted.names && args.reseed_at.is_none();
     (is_that_run && digest != report.digest).then(|| {
-        let file = text::quoted(loaded.scenario.path());
-        format!(
-            "this run has drifted: its digest was {digest}, and is now {}; if that is intended: cargo dst sweep \
-             {file} --refresh",
-            report.digest
-        )
+        let advice = match loaded.expected_digest() {
+            Some(_) => {
+                format!("if that is intended: cargo dst sweep {} --refresh", text::quoted(loaded.scenario.path()))
+            }
+            None => cause(loaded, report),
+        };
+        format!("this run has drifted: its digest was {digest}, and is now {}; {advice}", report.digest)
     })
+}
+
+fn cause(loaded: &Loaded<'_>, report: &Report) -> String {
+    let otherwise = if loaded.inputs.is_empty() {
+        "the file, the system or the simulator has changed"
+    } else {
+        "no recorded input differs, so the scenario has changed, or the run depends on something else of the host"
+    };
+    inputs::difference(&loaded.inputs, loaded.entry.system, report).unwrap_or_else(|| otherwise.to_owned())
 }

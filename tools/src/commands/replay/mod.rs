@@ -24,6 +24,7 @@ use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::output::{self, Destination};
 use crate::base::text;
 use crate::catalog::bundled;
+use crate::catalog::inputs;
 use crate::catalog::kept_run;
 use crate::catalog::registry::Registry;
 use crate::catalog::scenarios::{self, Loaded};
@@ -236,9 +237,12 @@ fn run_here(args: &ReplayArgs, task: &Task<'_>, seed: u64, nodes: &[String], con
 fn save(args: &ReplayArgs, file: &Destination, report: &Report, task: &Task<'_>, console: &Console) -> Result<()> {
     let path = text::quoted(&file.path().display().to_string());
     let (content, next_step) = match &report.frozen {
-        Some(frozen) => (frozen.clone(), format!("frozen: cargo dst replay {path}\n")),
+        Some(frozen) => (inputs::append(frozen, task.system, report), format!("frozen: cargo dst replay {path}\n")),
         None if args.keep.is_none() => return Ok(()),
-        None => (kept_run::text(&task.scenario, &task.planted, report), format!("kept: cargo dst sweep {path}\n")),
+        None => (
+            kept_run::text(&task.scenario, task.system, &task.planted, report),
+            format!("kept: cargo dst sweep {path}\n"),
+        ),
     };
     file.write(content)?;
     if !args.json {

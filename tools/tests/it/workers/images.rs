@@ -275,4 +275,8 @@ fn a_failure_names_its_image_and_replays_without_it_or_with_another_cache() {
     let world =
         |project: &Project, run| project.dst(&format!("replay {run} --json")).expect(1).json()[0]["world"].take();
     assert_eq!(world(&project, format!("{bundle}/frozen.toml")), world(&other, "s.toml 0".to_owned()));
+
+    other.write("frozen.toml", fs::read(project.path(bundle).join("frozen.toml")).unwrap());
+    other.image(shell("exit 3"), &[]);
+    other.dst("replay frozen.toml").expect(1).says("the first input that differs is `image ./layout` (was sha256:");
 }

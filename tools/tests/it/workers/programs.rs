@@ -92,7 +92,7 @@ impl Ended {
     }
 
     #[track_caller]
-    fn says(self, text: &str) -> Ended {
+    pub(super) fn says(self, text: &str) -> Ended {
         assert!(self.times_said(text) > 0, "expected `{text}` in:\n{}", self.err.join("\n"));
         self
     }
@@ -327,7 +327,7 @@ impl Project {
 }
 
 #[test]
-fn a_bundle_keeps_what_a_script_starts_and_names_another_processor() {
+fn a_bundle_keeps_what_a_script_starts_and_names_another_dst() {
     let project = Project::with_forks(0);
     let summary = project.dst("sweep forks.toml --seeds 1 --json --verify --bundles out").expect(1).summary();
     assert_eq!(summary["failures"][0]["signature"], "program:link:exit-3", "{summary}");
@@ -337,10 +337,37 @@ fn a_bundle_keeps_what_a_script_starts_and_names_another_processor() {
     project.dst(&format!("replay {bundle}/minimal.toml")).expect(1).prints("program:link:exit-3");
 
     let frozen = format!("{bundle}/frozen.toml");
-    project.write(&frozen, &project.read(&frozen).replace("processor = \"", "processor = \"Other "));
-    assert_eq!(project.dst(&format!("replay {frozen}")).expect(1).times_said("processor"), 0);
+    project.write(&frozen, &project.read(&frozen).replace("\ndst = \"", "\ndst = \"other "));
+    assert_eq!(project.dst(&format!("replay {frozen}")).expect(1).times_said("differs"), 0);
     project.write(&frozen, &project.read(&frozen).replace("world = \"", "world = \"0"));
-    project.dst(&format!("replay {frozen}")).expect(1).says("depends on the processor, which was `Other ");
+    project.dst(&format!("replay {frozen}")).expect(1).says("first input that differs is `dst` (was other ");
+    project.dst(&format!("explain {bundle} --text")).expect(2).says("`dst` (was other ");
+}
+
+#[test]
+fn a_replay_that_diverges_names_the_first_input_that_differs() {
+    let project = Project::new();
+    let client = "command = 'sh'\nargs = ['-c', 'cat /app/z /app/b /app/a; exit 3']\nhistory.model = 'none'";
+    let mount = format!("files.'/app'.host = '{}'", project.path("program").display());
+    project.write(
+        "s.toml",
+        &format!("system.name = 'programs'\nrun.main = '50ms'\n[system.roles.client]\n{client}\n{mount}"),
+    );
+    let write = |name: &str, text| project.write(&format!("program/{name}"), text);
+    for name in ["a", "b", "z"] {
+        write(name, "old\n");
+    }
+    project.dst("replay s.toml 1 --freeze frozen.toml").expect(1);
+    project.dst("replay s.toml 1 --keep kept.toml").expect(1);
+    let first = |name| format!("the first input that differs is `{}/{name}`", project.path("program").display());
+
+    write("a", "longer\n");
+    write("b", "longer\n");
+    project.dst("replay frozen.toml").expect(1).says(&first("b")).says("program/a` (was ");
+    fs::remove_file(project.path("program/z")).unwrap();
+    project.dst("replay kept.toml --keep again.toml").expect(1).says(&format!("{} (is missing)", first("z")));
+    write("z", "back\n");
+    project.dst("replay again.toml").expect(1).says(&format!("{} (is new)", first("z")));
 }
 
 #[test]

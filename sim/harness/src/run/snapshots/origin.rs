@@ -95,6 +95,7 @@ fn setup_of(plan: &Plan) -> String {
         description: _,
         swarm: _,
         replay: _,
+        inputs: _,
         draws: _,
         phases: _,
     } = plan;

@@ -70,6 +70,8 @@ pub struct ScenarioFile {
     pub expect: Expect,
     /// `[frozen]`.
     pub frozen: Option<Frozen>,
+    /// `[inputs]`.
+    pub inputs: BTreeMap<String, String>,
     /// The comments above the parts of the file, without their `#`.
     #[serde(skip)]
     pub comments: BTreeMap<Part, String>,
@@ -95,6 +97,7 @@ pub enum Part {
     Frozen,
     Faults,
     Expect,
+    Inputs,
 }
 
 impl ScenarioFile {

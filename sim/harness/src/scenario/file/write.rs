@@ -21,7 +21,7 @@ const MAX_INLINE: usize = 80;
 const LEADING_ARGUMENTS: [&str; 6] = ["name", "nodes", "groups", "from", "to", "on"];
 
 /// The order in which the parts are written.
-const PARTS: [Part; 12] = [
+const PARTS: [Part; 13] = [
     Part::Description,
     Part::Replay,
     Part::System,
@@ -34,6 +34,7 @@ const PARTS: [Part; 12] = [
     Part::Frozen,
     Part::Faults,
     Part::Expect,
+    Part::Inputs,
 ];
 
 impl Display for ScenarioFile {
@@ -75,6 +76,9 @@ impl ScenarioFile {
             Part::Disk => add_block(&mut blocks, "[disk]", lines(&self.disk)),
             Part::CrashStates => add_block(&mut blocks, "[crash_states]", lines(&self.crash_states)),
             Part::Workloads => blocks.extend(self.workloads.iter().map(WorkloadEntry::to_string)),
+            Part::Inputs => {
+                add_block(&mut blocks, "[inputs]", self.inputs.iter().map(|(name, hash)| line(name, hash)).collect())
+            }
             Part::Frozen => blocks.extend(self.frozen.as_ref().map(frozen_table)),
             Part::Faults => blocks.extend(self.faults.iter().map(FaultEntry::to_string)),
             Part::Expect => add_expectations(&mut blocks, &self.expect),
@@ -160,15 +164,12 @@ impl Serialize for TargetFirst<'_> {
 }
 
 fn frozen_table(frozen: &Frozen) -> String {
-    let Frozen { seed, scenario, planted, failpoints, world, processor } = frozen;
+    let Frozen { seed, scenario, planted, failpoints, world } = frozen;
     let mut text = format!("[frozen]\nseed = {seed}\n");
     text += &line("scenario", scenario);
     text += &line("planted", planted);
     text += &line("failpoints", failpoints);
     text += &line("world", world);
-    if let Some(processor) = processor {
-        text += &line("processor", processor);
-    }
     text
 }
 

@@ -15,7 +15,6 @@ fn frozen() -> Frozen {
         planted: vec!["pb.stale-read".to_owned()],
         failpoints: Vec::new(),
         world: "00ff".to_owned(),
-        processor: None,
     }
 }
 
