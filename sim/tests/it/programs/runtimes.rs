@@ -157,7 +157,7 @@ fn openssl_sees_a_fixed_processor() {
 #[ignore = "needs Go: .ci/run programs_go"]
 fn go_sees_a_fixed_processor() {
     for program in go_subjects("features") {
-        let (lines, _) = run(&program.arg("sleeps").env("GODEBUG", "cpu.avx2=on,cpu.adx=on"), 1, Policy::Random).value;
+        let (lines, _) = run(&program.arg("features"), 1, Policy::Random).value;
         assert_eq!(lines[0], "GODEBUG: can not enable \"adx\", missing CPU support");
     }
 }

@@ -18,7 +18,7 @@ import (
 
 func main() {
 	map[string]func(){"web": web, "collects": collects, "waits": waits, "panics": panics, "unlocks": unlocks,
-		"recovers": recovers, "spawns": spawns, "races": races, "spins": spins,
+		"recovers": recovers, "spawns": spawns, "features": features, "races": races, "spins": spins,
 		"gives-up": givesUp, "sleeps": sleeps}[os.Args[1]]()
 }
 
@@ -131,6 +131,15 @@ func spawns() {
 	sleeper.Start()
 	time.AfterFunc(time.Second, func() { sleeper.Process.Kill() })
 	fmt.Println(sleeper.Wait())
+}
+
+// features prints what the runtime says if it is told to use AVX2 and the later ADX.
+func features() {
+	path, _ := os.Executable()
+	command := exec.Command(path, "sleeps")
+	command.Env = []string{"GODEBUG=cpu.avx2=on,cpu.adx=on"}
+	output, _ := command.CombinedOutput()
+	fmt.Print(string(output))
 }
 
 // races prints 20 unless an update is lost between two critical sections.
