@@ -199,13 +199,13 @@ pub use seedbed_core::{
     always, boundary, buggify, check, ensure, event, fault, node_local, observe, planted, reachable, select, sometimes,
     trace,
 };
+#[doc(hidden)]
+pub use seedbed_harness::{Branch, BreakAt, Snapshots, Unreached, Usage};
 pub use seedbed_harness::{
     Client, Cluster, DynSystem, Manifest, Measured, NoArgs, Obligation, Outcome, Planned, ProgramsReport, Report,
     Reseed, RunError, RunOptions, Scenario, Stream, System, is_mostly_vacuous, main_begins, metric, run, scenario,
     system, testing, timeline, validate,
 };
-#[doc(hidden)]
-pub use seedbed_harness::{Snapshots, Usage};
 #[cfg(all(feature = "programs", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 pub use seedbed_linux::program;
 

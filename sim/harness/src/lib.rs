@@ -21,6 +21,8 @@ pub mod scenario;
 pub mod system;
 pub mod testing;
 
+#[doc(hidden)]
+pub use run::branch::{Branch, BreakAt, Unreached};
 pub use run::obligations::Obligation;
 pub use run::options::RunOptions;
 pub use run::report::{Measured, Outcome, ProgramsReport, Report};

@@ -27,6 +27,8 @@ type Stream = AutoStream<Box<dyn Write + Send>>;
 pub struct Console {
     out: Arc<Mutex<Stream>>,
     err: Arc<Mutex<Stream>>,
+    /// The original standard output, if that of the process has been redirected.
+    raw_out: Option<Arc<File>>,
     /// The progress bar that is currently shown. It is hidden while other output is written.
     bar: Arc<Mutex<Option<ProgressBar>>>,
     /// Whether stderr is a terminal.
@@ -61,7 +63,9 @@ impl Console {
         let err_color = AutoStream::choice(&err);
         let own = File::from(out.as_fd().try_clone_to_owned().context("cannot redirect standard output")?);
         nix::unistd::dup2_stdout(&err).context("cannot redirect standard output")?;
+        let own = Arc::new(own);
         Ok(Console {
+            raw_out: Some(own.clone()),
             bar: Arc::default(),
             live: err.is_terminal(),
             out_columns: columns_of(&own),
@@ -82,6 +86,7 @@ impl Console {
             out: stream(out, ColorChoice::Never),
             err: stream(err, ColorChoice::Never),
             bar: Arc::default(),
+            raw_out: None,
             live: false,
             out_columns: None,
             err_columns: None,
@@ -93,6 +98,17 @@ impl Console {
     pub fn with_columns(self, columns: usize) -> Console {
         let columns = Some(columns.max(MIN_COLUMNS));
         Console { out_columns: columns, err_columns: columns, ..self }
+    }
+
+    /// A console that writes its results to stderr too.
+    pub(crate) fn on_stderr(&self) -> Console {
+        Console { out: self.err.clone(), out_columns: self.err_columns, ..self.clone() }
+    }
+
+    /// The standard output of the process, for bytes that must not be changed.
+    pub(crate) fn raw_stdout(&self) -> io::Result<File> {
+        let stdout = io::stdout();
+        self.raw_out.as_ref().map_or(stdout.as_fd(), AsFd::as_fd).try_clone_to_owned().map(File::from)
     }
 
     /// The width of stdout, if it is a terminal.

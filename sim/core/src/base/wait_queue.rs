@@ -55,6 +55,11 @@ impl WaitQueue {
         watchers.push(watcher);
     }
 
+    /// Whether it has a watcher.
+    pub fn is_watched(&self) -> bool {
+        self.watchers.borrow().iter().any(|watcher| watcher.strong_count() > 0)
+    }
+
     /// Announces events. `wake` gets the wakers of the tasks that wait for them, in the order of registration.
     pub fn wake(&self, events: Events, wake: &mut dyn FnMut(Waker)) {
         // The newest comes first, as on Linux. That decides the order of an epoll instance's events.

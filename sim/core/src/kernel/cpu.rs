@@ -108,6 +108,11 @@ impl Kernel {
         self.cpus[node.index()].paused += 1;
     }
 
+    /// Whether a pause of the node is active.
+    pub fn is_paused(&self, node: NodeId) -> bool {
+        self.cpus[node.index()].paused > 0
+    }
+
     /// Undoes one pause. After the last pause, all tasks run that were woken meanwhile.
     pub(crate) fn resume(&mut self, node: NodeId) {
         let cpu = &mut self.cpus[node.index()];

@@ -143,6 +143,25 @@ impl Kernel {
         self.tasks.len()
     }
 
+    /// Suspends the present tasks of a node forever. They keep what they own, such as their connections.
+    pub fn hold_tasks(&mut self, node: NodeId) {
+        for id in self.tasks_of(node) {
+            let task = self.tasks.get_mut(id).expect("the task was just listed");
+            let future = task.future.take();
+            task.future = Some(Box::pin(async move {
+                let _held = future;
+                std::future::pending().await
+            }));
+        }
+    }
+
+    /// One line for each task of a node.
+    pub fn describe_tasks(&self, node: NodeId) -> String {
+        let tasks = self.tasks_of(node).into_iter().filter_map(|id| self.tasks.get(id));
+        let describe = |task: &Task| format!("task {}, spawned at {}\n", task.ordinal, task.spawned_at);
+        tasks.map(describe).collect()
+    }
+
     /// The tasks of `node`, in spawn order.
     pub fn tasks_of(&self, node: NodeId) -> Vec<TaskId> {
         let of_node = self.tasks.iter().filter(|(_, task)| task.node == node);

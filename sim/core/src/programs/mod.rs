@@ -1,7 +1,7 @@
 //! All that the simulator, the harness and the commands know about programs.
 //!
 //! The loader and the model of Linux are compiled only with the feature `programs`, and only for x86-64 Linux. They
-//! implement the two traits of this module. A system reaches them by declaring an executable, so a system without one
+//! implement the first two traits below. A system reaches them by declaring an executable, so a system without one
 //! needs neither.
 //!
 //! | items | purpose |
@@ -12,17 +12,22 @@
 //! | [`Choices`] | what the seed could vary in a test |
 //! | [`CodeMeter`], [`ReachedCode`], [`CodeMap`] | code coverage |
 //! | [`RunningThread`] | a thread at a breakpoint of a replay |
+//! | [`UserStreams`] | the standard streams of a command that the user runs on a node |
 
 mod executables;
 mod files;
+mod user;
 
 use std::fmt::Debug;
 use std::path::PathBuf;
+use std::pin::Pin;
+use std::rc::Rc;
 
 pub use executables::Executables;
 pub use files::HostFiles;
 pub use platform::code::{BlockLine, CodeMap, CodeMeter, MappedFunction, ReachedBlocks, ReachedCode, SourceFile};
 use serde::{Deserialize, Serialize, Serializer};
+pub use user::{InputModes, UserStreams};
 
 /// What the seed could vary in the run of a test. It tells whether further seeds are worth their cost.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,6 +95,14 @@ pub trait Runtime {
 
     /// Returns the names of the functions that the programs of the current run have, if it has watched for any.
     fn functions(&self) -> Vec<String>;
+
+    /// Runs a command with the settings of the program of the node that polls the future. The result is its exit
+    /// status, or the reason why it has none.
+    fn run_command(
+        &self,
+        command: Vec<String>,
+        user: Rc<dyn UserStreams>,
+    ) -> Pin<Box<dyn Future<Output = Result<i32, String>>>>;
 }
 
 /// An executable cannot be built, found or loaded. The message explains how to fix the problem.

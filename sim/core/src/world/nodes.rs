@@ -34,6 +34,9 @@ pub trait RunningProgram {
     /// What its threads are doing, unless it has ended.
     fn describe(&self, node: NodeId) -> Option<String>;
 
+    /// The whole stack of each thread of each of its processes.
+    fn stacks(&self) -> String;
+
     /// Panics unless the invariants hold for all processes of its node, which is the running one.
     fn assert_invariants_of_node(&self);
 }

@@ -11,9 +11,10 @@
 //!
 //! Most runs are one execution. A run that restarts a node on its crash states has one more for each image. A run that
 //! does not pass may have further ones, which tell a bug from an error in its `start`. In a worker, `snapshots` save
-//! runs of programs the part that they have in common with an earlier one.
+//! runs of programs the part that they have in common with an earlier one. A `branch` leaves its phases at a moment.
 
 mod availability;
+pub(crate) mod branch;
 mod clients;
 mod images;
 pub(crate) mod injector;
@@ -91,6 +92,10 @@ impl Run<'_> {
         boundary::enter(self.world(capture.recorder.take()), || {
             let _logging = subscriber.as_ref().map(tracing::dispatcher::set_default);
             let prepared = self.prepare(&execution)?;
+            if let Some(request) = capture.branch.take() {
+                prepared.branch(request)?;
+                return Err(RunError::Cancelled);
+            }
 
             let mut ended = prepared.run_phases(execution.scope)?;
             ended.open_images();
@@ -155,7 +160,7 @@ pub enum RunError {
     /// The harness itself failed.
     #[error(transparent)]
     Harness(#[from] HarnessError),
-    /// The worker's parent no longer needs the run.
+    /// The worker's parent no longer needs the run, or it has ended on a branch.
     #[doc(hidden)]
     #[error("the run was cancelled")]
     Cancelled,

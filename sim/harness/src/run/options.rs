@@ -7,6 +7,7 @@ use seedbed_core::devices::disk::FileSystem;
 use seedbed_core::programs::CodeMeter;
 use seedbed_core::trace::Recorder;
 
+use super::branch::{self, Branch, BreakAt, Unreached};
 use super::reseed::Reseed;
 use super::snapshots::Snapshots;
 
@@ -39,6 +40,7 @@ pub(super) struct Capture {
     pub recorder: Option<Recorder>,
     pub freeze: bool,
     pub history: bool,
+    pub branch: Option<branch::Request>,
     pub on_history: Option<Box<dyn FnOnce(Vec<history::Line>) + Send>>,
 }
 
@@ -53,7 +55,7 @@ pub(super) struct Worker {
 
 impl Capture {
     pub(super) fn is_empty(&self) -> bool {
-        self.recorder.is_none() && !self.freeze && !self.history && self.on_history.is_none()
+        self.recorder.is_none() && !self.freeze && !self.history && self.on_history.is_none() && self.branch.is_none()
     }
 }
 
@@ -96,6 +98,19 @@ impl RunOptions {
     /// loses.
     pub fn lossless(mut self, lossless: bool) -> Self {
         self.variant.lossless = lossless;
+        self
+    }
+
+    /// Stops the run at a moment, and calls `visit` on its thread with one of its nodes, which must exist. The run then
+    /// ends with [`RunError::Cancelled`](crate::RunError::Cancelled).
+    #[doc(hidden)]
+    pub fn branch(
+        mut self,
+        at: BreakAt,
+        node: &str,
+        visit: impl FnOnce(Result<Branch<'_>, Unreached>) + Send + 'static,
+    ) -> Self {
+        self.capture.branch = Some(branch::Request { at, node: node.to_owned(), visit: Box::new(visit) });
         self
     }
 }

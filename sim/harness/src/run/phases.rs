@@ -51,6 +51,15 @@ impl Ended<'_> {
 impl<'a> Prepared<'a> {
     /// Runs the phases of an execution.
     pub(super) fn run_phases(mut self, scope: Scope) -> Result<Ended<'a>, ScenarioError> {
+        let healed_ns = self.phases(scope)?;
+        if healed_ns.is_some() {
+            self.check_functions()?;
+        }
+        Ok(self.end(healed_ns))
+    }
+
+    /// Runs the phases, and leaves the world as it is. Returns the time of the heal, if the run gets there.
+    pub(super) fn phases(&mut self, scope: Scope) -> Result<Option<u64>, ScenarioError> {
         let is_only_setup = scope != Scope::AllPhases && self.run.has_setup();
         let healed_ns = match self.set_up()? {
             Some(clients) if !is_only_setup => {
@@ -62,10 +71,7 @@ impl<'a> Prepared<'a> {
         if let Some(problem) = system::setup::take_refusal() {
             return Err(self.run.refusal(problem));
         }
-        if healed_ns.is_some() {
-            self.check_functions()?;
-        }
-        Ok(self.end(healed_ns))
+        Ok(healed_ns)
     }
 
     /// Reports the triggers whose function no program has. That is known only after all programs have been loaded.
@@ -171,7 +177,7 @@ impl<'a> Prepared<'a> {
             None => _ = self.run_until(ends, &|| false),
         }
         if !world::has_failed() {
-            world::with(|world| world.kernel.advance_to(ends));
+            self.injector.idle_until(ends);
         }
     }
 

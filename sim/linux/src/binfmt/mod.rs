@@ -79,17 +79,24 @@ impl Invocation {
     /// the host's files, and not on the node's disk.
     pub(crate) fn of_program(tree: &ProcessTree) -> Result<Invocation, LoadError> {
         let program = &tree.program;
-        let path = mounts::executable_path(program);
-        let contents = read(&program.host, &program.path)?;
-        // A script sees the path by which it was found, and may choose its behaviour by the name of that link.
-        let in_root = program.started_as.as_deref().filter(|_| program.root_directory.is_some());
-        let named = in_root.map_or_else(|| format!("/{path}"), to_text);
-        let file = ExecFile { path, real: Some(program.path.clone()), contents };
+        let (name, file, named, args) = if let Some(name) = program.command.first() {
+            let missing = || format!("the node has no command `{name}`; correct the name, or start it with `sh -c`");
+            let (named, _) = lower::find_command(tree, name).ok_or_else(|| LoadError::Program(missing()))?;
+            let named = to_text(&named);
+            (name, below_disk(tree, &named)?, named, program.command.clone())
+        } else {
+            let file = of_host(program, mounts::executable_path(program), program.path.clone())?;
+            // A script sees the path by which it was found, and may choose its behaviour by the name of that link.
+            let in_root = program.started_as.as_deref().filter(|_| program.root_directory.is_some());
+            let named = in_root.map_or_else(|| format!("/{}", file.path), to_text);
+            (&program.name, file, named, mounts::command_line(program))
+        };
         let bytes = |texts: &[String]| texts.iter().map(|text| text.as_bytes().to_vec()).collect();
-        let exe = Exe { name: program.name.as_str().into(), file, env: bytes(&program.env) };
-        let mut invocation = Invocation { exe, named, args: bytes(&mounts::command_line(program)) };
+        let exe = Exe { name: name.as_str().into(), file, env: bytes(&program.env) };
+        let mut invocation = Invocation { exe, named, args: bytes(&args) };
 
-        let in_script = |why| LoadError::Program(format!("{} is a script, and {why}", program.path.display()));
+        let script = program.command.first().map_or(program.path.as_path(), Path::new);
+        let in_script = |why| LoadError::Program(format!("{} is a script, and {why}", script.display()));
         for _ in 0..=MAX_SCRIPTS {
             let Some(interpreter) = invocation.pass_to_interpreter() else { return Ok(invocation) };
             invocation.exe.file = below_disk(tree, &interpreter)

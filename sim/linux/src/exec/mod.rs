@@ -10,7 +10,9 @@
 //! | `polling` | distinguishes a thread that busy-waits from one that computes |
 //! | `slices` | the time slices of a thread, and the virtual time that they take |
 //! | `user` | looks up the user that a program is started as |
+//! | `attach` | runs a command of the user beside a node's program |
 
+pub(crate) mod attach;
 mod errno;
 mod interpreters;
 mod occurrences;
@@ -45,6 +47,7 @@ pub(crate) fn spawn(mut program: Spawn) -> Result<Rc<Process>, LoadError> {
         files::open(&program.host, directory).map_err(|error| LoadError::Host(missing(error)))?;
     }
 
+    attach::note_start(&program);
     name_server::add_aliases(&program.aliases);
     processor::hide_features(&mut program.env);
     let mut tree = binfmt::set_up(program)?;

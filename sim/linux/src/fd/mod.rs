@@ -14,7 +14,9 @@
 //! | `socket` | sockets of all families |
 //! | `pipe`, `eventfd`, `timerfd`, `epoll`, `inotify` | the files of these names |
 //! | `device`, `console`, `terminal` | `/dev/null` and similar devices; standard output and standard error |
+//! | `attached` | the standard streams of a command that the user runs |
 
+pub(crate) mod attached;
 pub(crate) mod console;
 pub(crate) mod device;
 pub(crate) mod directory;

@@ -2,9 +2,12 @@
 //! buffer lines.
 //!
 //! The settings can be changed and read back, but have no effect. The terminal passes bytes on unchanged and has no
-//! input, like a pseudoterminal after cfmakeraw(3).
+//! input, like a pseudoterminal after cfmakeraw(3). Only a command that is [attached](super::attached) has input, which
+//! the user's real terminal edits and echoes as these settings say.
 
 use std::cell::Cell;
+
+use seedbed_core::programs::InputModes;
 
 /// The kernel's `struct termios` has four words of flags, and 20 bytes for the line discipline and the control
 /// characters. `struct termios2` adds the input and the output speed.
@@ -16,6 +19,29 @@ pub(crate) struct Terminal {
     pub settings: [Cell<u32>; TERMIOS2_WORDS],
     /// A `struct winsize`. Zeros say that the size is unknown, as on a new pseudoterminal.
     pub size: [Cell<u32>; 2],
+}
+
+impl Terminal {
+    /// Gives the terminal a size, and the settings of Linux's `tty_std_termios`.
+    pub(crate) fn make_interactive(&self, [rows, columns]: [u16; 2]) {
+        use libc::{ECHO, ECHOCTL, ECHOE, ECHOK, ECHOKE, ICANON, ICRNL, IEXTEN, ISIG, IXON, ONLCR, OPOST};
+        /// The line discipline, and `INIT_C_CC`.
+        const CHARACTERS: &[u8; 20] = b"\0\x03\x1c\x7f\x15\x04\0\x01\0\x11\x13\x1a\0\x12\x0f\x17\x16\0\0\0";
+
+        let [input, output, _, local, characters @ ..] = &self.settings;
+        input.set(ICRNL | IXON);
+        output.set(OPOST | ONLCR);
+        local.set(ISIG | ICANON | ECHO | ECHOE | ECHOK | ECHOCTL | ECHOKE | IEXTEN);
+        for (word, bytes) in characters.iter().zip(CHARACTERS.as_chunks().0) {
+            word.set(u32::from_le_bytes(*bytes));
+        }
+        self.size[0].set(u32::from(columns) << 16 | u32::from(rows));
+    }
+
+    pub(crate) fn input_modes(&self) -> InputModes {
+        let [input, _, _, local, ..] = &self.settings;
+        InputModes { input: input.get(), local: local.get() }
+    }
 }
 
 impl Default for Terminal {

@@ -9,6 +9,7 @@ use seedbed_core::world::{self, Passthrough};
 
 use super::{MAX_LISTED, goroutines};
 use crate::abi::Sysno;
+use crate::fd::console::printable;
 use crate::process::{Process, Thread};
 
 /// The most frames of one thread that a failure shows.
@@ -97,6 +98,24 @@ pub(super) fn describe_threads(process: &Process) -> String {
         }
     }
     String::from_iter(places.into_iter().map(|place| place.threads + &place.backtrace)) + &goroutines
+}
+
+/// A process with all frames of all its threads and goroutines. Unlike a failure, this leaves nothing out.
+pub(super) fn all_stacks(process: &Process) -> String {
+    let mut text = format!("process {}: {}\n", process.id, printable(&process.title()).trim_end());
+    let mut add = |title: String, frames: &[Frame]| {
+        text += &format!("  {title}\n");
+        text.extend(frames.iter().map(|frame| format!("    {}\n", shortened(frame))));
+    };
+    let threads = process.threads();
+    let contexts = Vec::from_iter(threads.iter().map(|thread| thread.context().clone()));
+    for (thread, frames) in threads.iter().zip(backtraces(process, &contexts)) {
+        add(format!("{} {}", thread.title(), activity(thread)), &frames);
+    }
+    for goroutine in goroutines::all(process) {
+        add(format!("goroutine {} [{}]", goroutine.status.id, goroutine.status.state), &goroutine.frames);
+    }
+    text
 }
 
 /// What a thread is doing, as the rest of a sentence that begins with its name.

@@ -103,6 +103,10 @@ impl RunningProgram for ProcessTree {
         Some(texts.join("\n") + &failures::last_lines(processes.first()?))
     }
 
+    fn stacks(&self) -> String {
+        self.processes().iter().map(|process| backtraces::all_stacks(process)).collect()
+    }
+
     fn assert_invariants_of_node(&self) {
         ProcessTable::of_node().assert_invariants();
     }

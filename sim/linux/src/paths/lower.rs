@@ -202,7 +202,7 @@ pub(super) fn names(tree: &ProcessTree, directory: &str) -> Vec<String> {
     names
 }
 
-/// Finds the command of a program with a root directory, as execvp(3) would with its `PATH` and its working directory.
+/// Finds a command off the disk, as execvp(3) would with the program's `PATH` and its working directory.
 /// Returns the absolute path with its links, and the path on the host.
 pub(crate) fn find_command(tree: &ProcessTree, command: &str) -> Option<(PathBuf, PathBuf)> {
     let Spawn { env, directory, .. } = &tree.program;

@@ -20,6 +20,8 @@ pub(crate) struct Spawn {
     /// The absolute path of the command as it was written, if `argv[0]` must keep its links.
     pub started_as: Option<PathBuf>,
     pub args: Vec<String>,
+    /// Unless it is empty, a command line that runs in place of the executable, and sees the same files.
+    pub command: Vec<String>,
     /// `NAME=VALUE`.
     pub env: Vec<String>,
     /// Directories of the host, each with the path at which the program sees it.

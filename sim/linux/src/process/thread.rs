@@ -1,7 +1,7 @@
 //! The state of a thread of a program, and the operations that system calls need from it, such as waiting and accessing
 //! memory. Each thread is a task of the simulator's kernel, so pauses, slow processors and power losses apply to it.
 
-use std::cell::{Cell, RefCell, RefMut};
+use std::cell::{Cell, Ref, RefCell, RefMut};
 use std::future::{Future, poll_fn};
 use std::ops::Range;
 use std::pin::Pin;
@@ -295,6 +295,11 @@ impl Thread {
     #[inline]
     pub(crate) fn note_awaited(&self, awaited: Awaited) {
         self.call.awaited.borrow_mut().push(awaited);
+    }
+
+    /// What would end its wait, if it is blocked and has noted anything.
+    pub(crate) fn awaited(&self) -> Option<Ref<'_, Vec<Awaited>>> {
+        Some(self.call.awaited.borrow()).filter(|awaited| self.call.is_blocked.get() && !awaited.is_empty())
     }
 
     /// The process for whose record lock it is waiting.

@@ -2,9 +2,11 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::pin::Pin;
+use std::rc::Rc;
 use std::sync::{Mutex, PoisonError};
 
-use seedbed_core::programs::{CodeMap, DynExecutable, ExecutableError, Executables, Runtime};
+use seedbed_core::programs::{CodeMap, DynExecutable, ExecutableError, Executables, Runtime, UserStreams};
 use serde::{Deserialize, Serialize};
 
 use super::GoCommand;
@@ -173,6 +175,14 @@ impl Runtime for Linux {
 
     fn functions(&self) -> Vec<String> {
         watched_functions().iter().flat_map(|functions| functions.known_names()).collect()
+    }
+
+    fn run_command(
+        &self,
+        command: Vec<String>,
+        user: Rc<dyn UserStreams>,
+    ) -> Pin<Box<dyn Future<Output = Result<i32, String>>>> {
+        Box::pin(crate::exec::attach::run(command, user))
     }
 }
 

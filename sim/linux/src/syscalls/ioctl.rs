@@ -10,6 +10,7 @@ use super::fcntl::{set_descriptor_flags, set_status_flags};
 use crate::abi::errno::*;
 use crate::abi::socket::Address;
 use crate::abi::{Fd, Ptr, Result, names, structures, text_field};
+use crate::fd::attached::Attached;
 use crate::fd::socket::interfaces::{self, Interface};
 use crate::fd::stream::StreamKind;
 use crate::fd::terminal::{TERMIOS_WORDS, Terminal};
@@ -55,7 +56,13 @@ pub(super) async fn ioctl(thread: &Thread, fd: Fd, request: u32, argument: Ptr<i
         // As on ext4, where files cannot share extents. Callers copy the bytes instead.
         (libc::FICLONE | libc::FICLONERANGE, _) if file.is_file() => Err(EOPNOTSUPP),
         _ if file.stream().is_some_and(|stream| stream.kind() == StreamKind::Terminal) => {
-            terminal_ioctl(thread, request, argument.cast())
+            let terminal = &thread.process.tree.console.terminal;
+            let before = terminal.input_modes();
+            terminal_ioctl(thread, request, argument.cast())?;
+            if let Some(stream) = file.downcast::<Attached>().filter(|_| terminal.input_modes() != before) {
+                stream.attachment.with_user(|user| user.set_modes(terminal.input_modes()));
+            }
+            Ok(())
         }
         // `SIOCOUTQ` has the same number as this request for terminals.
         (libc::TIOCOUTQ, Ok(socket)) => thread.write(argument, socket.unsent_bytes() as i32),

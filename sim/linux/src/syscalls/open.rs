@@ -17,6 +17,7 @@ use seedbed_core::devices::disk::{Dentry, path_from_bytes};
 use super::read_write::check_file_size;
 use crate::abi::errno::*;
 use crate::abi::{Fd, Ptr, Result, require};
+use crate::fd::attached::Attached;
 use crate::fd::console::Output;
 use crate::fd::device::Device;
 use crate::fd::directory::Directory;
@@ -236,6 +237,9 @@ fn reopen(thread: &Thread, file: &OpenFile, request: Request) -> Result<Object> 
     }
     if let Some(output) = file.downcast::<Output>() {
         return Ok(Object::stream(output.clone()));
+    }
+    if let Some(attached) = file.downcast::<Attached>() {
+        return Ok(Object::stream(attached.clone()));
     }
     if let Some(device) = file.downcast::<Device>() {
         return Ok(Object::stream(*device));

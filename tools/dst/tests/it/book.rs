@@ -13,7 +13,8 @@
 //! | `sh` | takes too long as it is: [`crate::examples`] runs it with fewer seeds |
 //!
 //! A line `...` stands for omitted lines, and `…` for a part of a line. The word `SEED` in a command stands for the
-//! seed that the last failure has offered for a replay. The references are tested beside the code that they describe.
+//! seed that the last failure has offered for a replay, and `TIME` for the time of that failure. The references are
+//! tested beside the code that they describe.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -214,11 +215,13 @@ struct Shell {
     prelude: String,
     /// The value of `SEED`.
     seed: String,
+    /// The value of `TIME`.
+    time: String,
 }
 
 impl Shell {
     fn new(directory: &Path, prelude: String) -> Shell {
-        Shell { directory: directory.to_owned(), prelude, seed: String::new() }
+        Shell { directory: directory.to_owned(), prelude, seed: String::new(), time: String::new() }
     }
 
     /// A shell in which `dst`, `cargo dst` and `target/debug/dst` all start the program of this package.
@@ -245,6 +248,7 @@ impl Shell {
         }
         let line = command.replace("target/debug/dst", "\"$0\"").replace(" SEED", &format!(" {}", self.seed));
         let line = line.replace("--path ", &format!("--path {}/", root().display()));
+        let line = line.replace(" TIME ", &format!(" {} ", self.time));
         let script = format!("{}{line} 2>&1", self.prelude);
         let mut shell = Command::new("sh");
         let output =
@@ -263,6 +267,9 @@ impl Shell {
         let last_word = |line: &str| line.rsplit(' ').next()?.parse::<u64>().ok();
         if let Some(seed) = printed.lines().filter(|line| line.contains("dst replay ")).find_map(last_word) {
             self.seed = seed.to_string();
+        }
+        if let Some((_, rest)) = printed.lines().find_map(|line| line.strip_prefix("FAIL ")?.split_once(" at ")) {
+            self.time = rest.split([':', ' ']).next().unwrap().to_owned();
         }
     }
 }

@@ -4,7 +4,6 @@
 //! stack at that moment is the task's chain of awaits. The thread of a program has a stack of its own, which is shown
 //! instead.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
@@ -13,10 +12,10 @@ use std::{env, fs, thread};
 use anyhow::{Context, Result};
 use backtrace::Backtrace;
 use owo_colors::OwoColorize;
-use seedbed::Stamp;
 use seedbed::host::RunningThread;
 use seedbed::scenario::suggest;
 use seedbed::trace::{Kind, Payload, Record};
+use seedbed::{BreakAt, Counters, Stamp};
 use signal_hook::consts::SIGTRAP;
 
 use super::debugger;
@@ -39,37 +38,20 @@ const HIDDEN: [&str; 10] = [
     "/tools/src/",
 ];
 
-/// The place of a breakpoint.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum BreakAt {
-    /// The first event that a task produces at or after a time.
-    Time {
-        /// Virtual nanoseconds since the run began.
-        at_ns: u64,
-    },
-    /// A protocol event.
-    Event {
-        /// The event's name, such as `raft.became_leader`.
-        name: String,
-        /// The number of the occurrence, from 1.
-        nth: u64,
-    },
-}
-
 /// The stack on which an event has happened.
 enum Stack {
     Task(Backtrace),
     Program(RunningThread),
 }
 
-/// Watches the records of a run, and stops once.
+/// Watches the records of a run, and stops once. For a time, that is at the first event of a task from then on.
 pub(crate) struct Breakpoint {
     at: BreakAt,
     is_hit: bool,
     /// The record of the poll in progress.
     poll: Option<Record>,
     /// The number of events so far, by name.
-    seen: BTreeMap<String, u64>,
+    seen: Counters,
     /// Sends the title and the stack of a hit to the thread that prints them.
     to_printer: Sender<(String, Stack)>,
     /// Receives a message when that thread has finished printing.
@@ -106,7 +88,7 @@ impl Breakpoint {
                 let _ = done.send(());
             }
         });
-        Ok(Breakpoint { at, is_hit: false, poll: None, seen: BTreeMap::new(), to_printer, printed, has_debugger })
+        Ok(Breakpoint { at, is_hit: false, poll: None, seen: Counters::new(), to_printer, printed, has_debugger })
     }
 
     /// Takes the next record of the run. Records of all kinds are needed.
@@ -172,18 +154,20 @@ impl Breakpoint {
     ///
     /// If the run has not.
     pub(crate) fn check_hit(&self) -> Result<()> {
-        if self.is_hit {
-            return Ok(());
-        }
-        let help = match &self.at {
-            BreakAt::Time { at_ns } => format!("no task acts at or after {}; choose an earlier time", Stamp(*at_ns)),
-            BreakAt::Event { name, .. } => match self.seen.get(name) {
-                Some(seen) => format!("the run reports `{name}` only {}", count(*seen, "time")),
-                None => suggest(name, "events of this run", self.seen.keys().map(String::as_str)),
-            },
-        };
-        Err(BadInput::error("the run ended without reaching --break-at", help))
+        if self.is_hit { Ok(()) } else { Err(unreached(&self.at, "no task acts at or after that time", &self.seen)) }
     }
+}
+
+/// The error for a run with these events that has not reached a moment. `too_late` says why, if that is a time.
+pub(super) fn unreached(at: &BreakAt, too_late: &str, events: &Counters) -> anyhow::Error {
+    let help = match at {
+        BreakAt::Time { .. } => format!("{too_late}; choose an earlier time"),
+        BreakAt::Event { name, .. } => match events.get(name) {
+            Some(seen) => format!("the run reports `{name}` only {}", count(*seen, "time")),
+            None => suggest(name, "events of this run", events.keys().map(String::as_str)),
+        },
+    };
+    BadInput::error("the run ended without reaching --break-at", help)
 }
 
 /// The system's frames, innermost first, each with its source line if the file is readable.

@@ -6,18 +6,20 @@
 mod breakpoint;
 mod debugger;
 mod drift;
+mod inspect;
+mod streams;
 mod trace;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
-use clap::Args;
+use clap::{ArgGroup, Args};
 use owo_colors::OwoColorize;
 use seedbed::fs::FileSystem;
 use seedbed::scenario::suggest;
 use seedbed::trace::Kind;
-use seedbed::{Outcome, Report, Reseed, RunError, RunOptions, Stream, Time};
+use seedbed::{BreakAt, Outcome, Report, Reseed, RunError, RunOptions, Stream, Time};
 use serde_json::json;
 
 use crate::base::exit::{BadInput, BadScenarios, Exit};
@@ -35,11 +37,11 @@ use crate::exec::recording;
 use crate::exec::worker::Workers;
 use crate::exec::worker::task::Task;
 use crate::report::run;
-use breakpoint::BreakAt;
 
 /// `dst replay`
 #[derive(Clone, Debug, Args)]
 #[command(after_help = EXAMPLES)]
+#[command(group = inside())]
 pub(crate) struct ReplayArgs {
     /// A scenario file or a frozen run
     #[arg(value_name = "SCENARIO")]
@@ -57,7 +59,7 @@ pub(crate) struct ReplayArgs {
     /// Print events up to this virtual time; the run itself continues to its end
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub until: Option<Duration>,
-    /// Print only events on this node
+    /// Print only events on this node; with --break-at, print the stacks of its threads instead
     #[arg(long, value_name = "NAME")]
     pub node: Vec<String>,
     /// Print only events of this kind
@@ -66,6 +68,12 @@ pub(crate) struct ReplayArgs {
     /// Print a backtrace at a virtual time or at the N-th occurrence of an event; under gdb or lldb, also stop there
     #[arg(long, value_name = "TIME|EVENT[:N]", value_parser = break_at)]
     pub break_at: Option<BreakAt>,
+    /// At --break-at, copy the files of --node to DIR/live, and as a power loss would leave them to DIR/power-loss
+    #[arg(long, value_name = "DIR", group = "inside")]
+    pub copy_files: Option<PathBuf>,
+    /// A command to run on --node at --break-at, inside the simulation; it does not change the run
+    #[arg(value_name = "COMMAND", last = true, group = "inside", conflicts_with = "json")]
+    pub command: Vec<String>,
     /// Make different random choices after this virtual time; each N selects a different continuation (unstable)
     #[arg(long, value_name = "TIME:N", value_parser = reseed, conflicts_with = "freeze")]
     pub reseed_at: Option<Reseed>,
@@ -94,10 +102,37 @@ pub(crate) struct ReplayArgs {
     pub json: bool,
 }
 
+/// The arguments that act on one node at one moment.
+fn inside() -> ArgGroup {
+    ArgGroup::new("inside").requires_all(["break_at", "node"]).conflicts_with_all(["trace", "until", "kind"])
+}
+
 impl ReplayArgs {
     /// Whether any flag asks for a trace.
     pub(crate) fn wants_trace(&self) -> bool {
-        self.trace || self.until.is_some() || !self.node.is_empty() || !self.kind.is_empty()
+        self.trace
+            || self.until.is_some()
+            || !self.kind.is_empty()
+            || (!self.node.is_empty() && self.break_at.is_none())
+    }
+
+    /// Whether `--break-at` is the moment at which to look inside a node.
+    fn inspects(&self) -> bool {
+        !self.node.is_empty() && !self.wants_trace()
+    }
+
+    /// Where the replay itself stops.
+    fn breakpoint(&self) -> Option<&BreakAt> {
+        self.break_at.as_ref().filter(|_| !self.inspects())
+    }
+
+    fn reseed(&self) -> Option<Reseed> {
+        self.reseed_at.map(|reseed| Reseed { only: self.only, ..reseed })
+    }
+
+    /// The options that decide what happens in the run.
+    fn run_options(&self) -> RunOptions {
+        RunOptions::default().planted(&self.planted.names).reseed(self.reseed()).model(self.file_system)
     }
 }
 
@@ -120,6 +155,11 @@ Examples:
 
   # print only faults and client operations
   cargo dst replay SCENARIO SEED --kind fault --kind op
+
+  # look inside a node after two seconds: print its stacks, copy its files, or open a shell
+  cargo dst replay SCENARIO SEED --break-at 2s --node server-0
+  cargo dst replay SCENARIO SEED --break-at 2s --node server-0 --copy-files files
+  cargo dst replay SCENARIO SEED --break-at 2s --node server-0 -- sh
 
   # freeze the run to a file, and replay that file
   cargo dst replay SCENARIO SEED --freeze bug.toml
@@ -184,8 +224,12 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
     }
     bundled::choose(&args.scenario, loaded.entry.system, args.build.is_current, console)?;
 
+    // A command has standard output to itself.
+    let console = &if args.command.is_empty() { console.clone() } else { console.on_stderr() };
+    inspect::run(args, &loaded, seed, console)?;
+
     let planted = loaded.frozen.as_ref().map_or(&args.planted.names, |frozen| &frozen.planted);
-    let reseed = args.reseed_at.map(|reseed| Reseed { only: args.only, ..reseed });
+    let reseed = args.reseed();
     let task = Task {
         reseed: reseed.map(|reseed| (seed, reseed)),
         model: args.file_system,
@@ -196,7 +240,7 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
     let header = run::header(&loaded, seed, planted) + "\n";
 
     // A debugger must see a hang or an abort in its own process.
-    let trial = match args.break_at {
+    let trial = match args.breakpoint() {
         Some(_) => Trial::Incomplete,
         None => preflight::try_run(task.clone(), task_seed, workers, args.limits.get())?,
     };
@@ -219,12 +263,7 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
 /// Makes the run in this process, and prints its trace.
 fn run_here(args: &ReplayArgs, task: &Task<'_>, seed: u64, nodes: &[String], console: &Console) -> Result<Report> {
     let tracer = trace::Tracer::new(args, nodes, console)?;
-    let options = RunOptions::default()
-        .planted(&args.planted.names)
-        .recorder(tracer.recorder())
-        .freeze(args.freeze.is_some())
-        .reseed(task.reseed.map(|(_, reseed)| reseed))
-        .model(task.model);
+    let options = args.run_options().recorder(tracer.recorder()).freeze(args.freeze.is_some());
     let report = seedbed::run(task.system, &task.scenario, seed, options);
     tracer.finish()?;
     report.map_err(|error| match error {

@@ -32,7 +32,7 @@ impl Tracer {
     pub(crate) fn new(args: &ReplayArgs, nodes: &[String], console: &Console) -> Result<Arc<Tracer>> {
         let width = nodes.iter().map(|name| name.chars().count()).max().unwrap_or(0);
         let breakpoint =
-            args.break_at.clone().map(|at| Breakpoint::new(at, console.clone())).transpose()?.map(Mutex::new);
+            args.breakpoint().cloned().map(|at| Breakpoint::new(at, console.clone())).transpose()?.map(Mutex::new);
         Ok(Arc::new(Tracer {
             args: args.clone(),
             console: console.clone(),

@@ -35,6 +35,19 @@ impl Ended {
 }
 
 #[test]
+fn a_copy_of_an_idle_node_shows_what_a_power_loss_would_take() {
+    let loses = |forgets: &str, seed: u64| {
+        let case = Case::new(forgets, "");
+        case.dst(&format!("replay @/store.toml {seed} --break-at 900ms --node server-0 --copy-files @/copy"));
+        let read = |path: &str| std::fs::read(case.0.path().join(path)).unwrap();
+        assert_eq!(read("copy/live/3"), b"complete");
+        read("copy/power-loss/3") != b"complete"
+    };
+    assert!((0..8).any(|seed| loses("file", seed)));
+    assert!(!(0..8).any(|seed| loses("nothing", seed)));
+}
+
+#[test]
 fn replay_and_sweep_say_whether_all_states_were_opened() {
     for (forgets, bound, of_run, of_sweep) in [
         ("nothing", 100, "exhaustive", "exhaustive in each of 2 runs"),

@@ -266,9 +266,46 @@ fn an_unreachable_breakpoint_is_bad_input() {
         ("forgetful.stored:999", "` only "),
         ("forgetful.stored:0", "a positive number"),
     ] {
-        let ended = dst(&format!("replay tests/scenarios/calm.toml 7 --break-at {at}")).expect(Exit::BadInput);
-        assert!(ended.err.contains(help), "{}", ended.err);
+        for node in ["", "--node server-0"] {
+            let ended = dst(&format!("replay tests/scenarios/calm.toml 7 --break-at {at} {node}"));
+            assert_has(&ended.expect(Exit::BadInput).err, &[help]);
+        }
     }
+}
+
+#[test]
+fn the_tasks_of_a_native_node_are_shown_at_an_event_and_at_the_very_end() {
+    let run = |flags: &str| dst(&format!("replay tests/scenarios/crash.toml {} {flags}", failing()));
+    let events = run("--kind event").out;
+    let third = events.lines().filter(|line| line.contains("forgetful.stored")).nth(2).unwrap();
+    let too_late = run("--break-at 1h --node server-0").err;
+    let end = too_late.split_once("it ends at ").unwrap().1.split_once(';').unwrap().0;
+    let plain = run("--json").last();
+    for (at, time) in [("forgetful.stored:3", third.split_whitespace().next().unwrap()), (end, end)] {
+        let ended = run(&format!("--break-at {at} --node server-0 --json")).expect(Exit::BugFound);
+        assert_has(&ended.err, &[&format!("stacks of server-0 at {time}:\ntask 1, spawned at ")]);
+        assert_eq!(ended.json()[0]["digest"], plain["digest"]);
+    }
+}
+
+#[test]
+fn a_wrong_look_inside_a_node_is_bad_input_and_writes_nothing() {
+    let directory = tempfile::tempdir().unwrap();
+    for (flags, why) in [
+        ("--break-at 1s --node server-0 -- sh", "is native"),
+        ("--break-at 1s --node server-0 --json -- sh", "cannot be used with"),
+        ("--break-at 1s --node server-0 --trace -- sh", "cannot be used with"),
+        ("--break-at 1s --node server-0 --node client-0", "expected one --node"),
+        ("--break-at 1s -- sh", "--node"),
+        ("--node server-0 --copy-files @/new", "--break-at"),
+        ("--break-at 1s --node server-0 --copy-files @", "already exists"),
+        ("--break-at 1s --node server-0 --copy-files @/no/new", "cannot create"),
+        ("--break-at 1h --node server-0 --copy-files @/new", "without reaching"),
+    ] {
+        let flags = flags.replace('@', directory.path().to_str().unwrap());
+        assert_has(&dst(&format!("replay tests/scenarios/calm.toml 7 {flags}")).expect(Exit::BadInput).err, &[why]);
+    }
+    assert_eq!(directory.path().read_dir().unwrap().count(), 0);
 }
 
 #[test]

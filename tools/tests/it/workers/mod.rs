@@ -24,6 +24,8 @@ mod interruption;
 mod kept;
 mod limits;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod moments;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod outputs;
 mod panics;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]

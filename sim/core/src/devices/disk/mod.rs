@@ -6,7 +6,7 @@
 //! sync. `sync` removes shadows, `crash` resolves them by random `draws` (`tear` for each sector), and `damage`
 //! corrupts durable sectors on the `media`. `states` lists all outcomes of a crash, and `fork` turns one into a second
 //! disk. `space` counts the used sectors. The `model` says what each file system may do. `losses` tells the trace
-//! what a crash takes. `permissions` says who may use a file.
+//! what a crash takes. `permissions` says who may use a file. `export` copies the files to the host.
 
 mod changes;
 mod config;
@@ -15,6 +15,7 @@ mod crash;
 mod damage;
 mod device;
 mod draws;
+mod export;
 mod fork;
 mod inode;
 mod lengths;

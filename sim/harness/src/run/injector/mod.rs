@@ -25,8 +25,8 @@ use agenda::{Due, State};
 use fire::Point;
 pub(super) use occurrences::watch_of;
 pub(crate) use rule::Rule;
-use seedbed_core::base::NodeId;
 use seedbed_core::base::seed::{Purpose, Seed};
+use seedbed_core::base::{Failure, FailureKind, NodeId};
 use seedbed_core::fault::SystemHooks;
 use seedbed_core::kernel::Stop;
 use seedbed_core::world::{self, Crash};
@@ -53,6 +53,8 @@ pub(super) struct Injector {
     /// The pending reseeding, and the one that has been performed.
     reseed: Cell<Option<Reseed>>,
     reseeded: Cell<Option<Reseed>>,
+    /// The time at which the run stops for a branch.
+    stop_ns: Cell<Option<u64>>,
     /// Overrides of parameters, by fault and node, oldest first.
     parameters: RefCell<Vec<(u32, NodeId, toml::Table)>>,
     state: RefCell<State>,
@@ -77,6 +79,7 @@ impl Injector {
             seed: Cell::new(seed),
             reseed: Cell::new(reseed),
             reseeded: Cell::new(None),
+            stop_ns: Cell::new(None),
             parameters: RefCell::default(),
             state: RefCell::default(),
         });
@@ -179,6 +182,7 @@ impl Injector {
     pub(super) fn run_until(&self, deadline: u64, done: &dyn Fn() -> bool) -> bool {
         loop {
             self.supervise();
+            self.stop_if_due();
             if world::has_failed() || done() {
                 return true;
             }
@@ -196,13 +200,40 @@ impl Injector {
                 return true;
             }
             let horizon = next.map_or(deadline, |next| next.min(deadline));
-            if world::run_to(horizon) == Stop::Idle {
+            if world::run_to(self.before_stop(horizon)) == Stop::Idle {
                 // An event may have triggered a fault meanwhile, whose end is on the agenda now.
                 if self.next_due().is_none() && !done() {
                     return false;
                 }
                 world::with(|world| world.kernel.advance_to(world.kernel.horizon));
             }
+        }
+    }
+
+    /// Lets the time pass in a world in which nothing can happen.
+    pub(super) fn idle_until(&self, deadline: u64) {
+        world::with(|world| world.kernel.advance_to(self.before_stop(deadline)));
+        self.stop_if_due();
+    }
+
+    /// Stops the run at a time, before its faults and events, or after the current poll if that time has come.
+    pub(super) fn stop_at(&self, at_ns: u64) {
+        self.stop_ns.set(Some(at_ns));
+        self.stop_if_due();
+    }
+
+    pub(super) fn has_stopped(&self) -> bool {
+        self.stop_ns.get().is_some_and(|stop| stop <= world::now())
+    }
+
+    fn before_stop(&self, time: u64) -> u64 {
+        self.stop_ns.get().map_or(time, |stop| stop.min(time))
+    }
+
+    fn stop_if_due(&self) {
+        if self.has_stopped() {
+            // All phases end at a failure, and leave the world as it is. This one is never reported.
+            world::with(|world| world.fail(Failure::new(FailureKind::Host, world.kernel.now, "stopped for a branch")));
         }
     }
 

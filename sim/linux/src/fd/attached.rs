@@ -1,0 +1,82 @@
+//! The standard streams of a command that is attached to those of the user.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use seedbed_core::base::wait_queue::{Events, IN, OUT, WaitQueue};
+use seedbed_core::programs::UserStreams;
+use seedbed_core::world::Passthrough;
+
+use super::stream::{CallingThread, Pollable, Stream, StreamKind, announce, when};
+use crate::abi::Result;
+use crate::abi::errno::{EAGAIN, EPIPE};
+
+/// What the three streams share.
+pub(crate) struct Attachment {
+    user: Rc<dyn UserStreams>,
+    /// The input that has not been read. An empty one is an end of file, which is read once, as on a terminal.
+    input: RefCell<Option<Vec<u8>>>,
+    pub readers: WaitQueue,
+}
+
+impl Attachment {
+    pub(crate) fn new(user: Rc<dyn UserStreams>) -> Rc<Attachment> {
+        Rc::new(Attachment { user, input: RefCell::default(), readers: WaitQueue::default() })
+    }
+
+    /// Uses the real streams. The whole simulation waits meanwhile.
+    pub(crate) fn with_user<R>(&self, call: impl FnOnce(&dyn UserStreams) -> R) -> R {
+        let _passthrough = Passthrough::begin();
+        call(&*self.user)
+    }
+
+    pub(crate) fn has_input(&self) -> bool {
+        self.input.borrow().is_some()
+    }
+
+    pub(crate) fn provide(&self, input: Vec<u8>) {
+        self.input.replace(Some(input));
+        announce(&self.readers, IN);
+    }
+}
+
+/// One of the streams.
+#[derive(Clone)]
+pub(crate) struct Attached {
+    pub attachment: Rc<Attachment>,
+    /// The descriptor of the real stream.
+    pub number: usize,
+    pub is_terminal: bool,
+}
+
+impl Pollable for Attached {
+    fn events(&self) -> Events {
+        OUT | when(self.attachment.has_input(), IN)
+    }
+
+    fn wait_queue(&self) -> Option<&WaitQueue> {
+        (self.number == 0 || self.is_terminal).then_some(&self.attachment.readers)
+    }
+
+    fn readable_bytes(&self) -> Result {
+        Ok(self.attachment.input.borrow().as_ref().map_or(0, Vec::len))
+    }
+}
+
+impl Stream for Attached {
+    fn kind(&self) -> StreamKind {
+        if self.is_terminal { StreamKind::Terminal } else { StreamKind::Pipe }
+    }
+
+    fn read(&self, _: &dyn CallingThread, limit: usize, into: &mut Vec<u8>) -> Result<()> {
+        let mut input = self.attachment.input.take().ok_or(EAGAIN)?;
+        into.extend(input.drain(..limit.min(input.len())));
+        self.attachment.input.replace(Some(input).filter(|rest| !rest.is_empty()));
+        Ok(())
+    }
+
+    fn write(&self, _: &dyn CallingThread, bytes: &[u8]) -> Result {
+        self.attachment.with_user(|user| user.write(self.number, bytes)).map_err(|_| EPIPE)?;
+        Ok(bytes.len())
+    }
+}

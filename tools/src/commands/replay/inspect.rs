@@ -1,0 +1,105 @@
+//! `--break-at` with `--node`: runs a command on the node, copies its files, or prints its stacks.
+//!
+//! This happens in a run of its own, which ends there. So nothing that the user does can change the replay.
+
+use std::fs;
+use std::path::Path;
+use std::rc::Rc;
+use std::sync::mpsc;
+
+use anyhow::{Context, Result};
+use owo_colors::OwoColorize;
+use seedbed::{Branch, BreakAt, RunError, RunOptions, Stamp};
+
+use super::streams::Streams;
+use super::{ReplayArgs, breakpoint};
+use crate::base::exit::{BadInput, BadScenarios};
+use crate::base::files;
+use crate::catalog::scenarios::Loaded;
+use crate::commands::console::Console;
+
+/// A node at a moment of a run.
+struct Target<'a> {
+    loaded: &'a Loaded<'a>,
+    seed: u64,
+    options: RunOptions,
+    at: &'a BreakAt,
+    node: &'a str,
+}
+
+/// Does what the arguments ask for at the moment, if they [ask for anything](ReplayArgs::inspects).
+///
+/// # Errors
+///
+/// If the run does not reach the moment, or the node is not in a state for that.
+pub(super) fn run(args: &ReplayArgs, loaded: &Loaded<'_>, seed: u64, console: &Console) -> Result<()> {
+    let Some(at) = args.break_at.as_ref().filter(|_| args.inspects()) else { return Ok(()) };
+    let [node] = &args.node[..] else {
+        let title = format!("expected one --node to look inside, found {}", args.node.len());
+        return Err(BadInput::error(title, "repeat the command for each node, or add --trace to print their events"));
+    };
+    let target = Target { loaded, seed, options: args.run_options(), at, node };
+    let text = match &args.copy_files {
+        Some(directory) => target.copy_files(directory)?,
+        None if args.command.is_empty() => target.visit("show the stacks of", |branch, place| {
+            Ok(format!("{} of {place}:\n{}\n", "stacks".bold(), branch.stacks()?))
+        })?,
+        None => target.run_command(args.command.clone(), console)?,
+    };
+    if args.json { console.on_stderr().print(&text) } else { console.print(&text) }
+}
+
+impl Target<'_> {
+    fn copy_files(self, directory: &Path) -> Result<String> {
+        let name = directory.display();
+        if directory.symlink_metadata().is_ok() {
+            return Err(BadInput::error(format!("`{name}` already exists"), "choose another name, or remove it"));
+        }
+        let staged = files::temporary(0o777).tempdir_in(files::directory(directory)).map_err(|error| {
+            let title = format!("cannot create `{name}`: {}", error.kind());
+            BadInput::error(title, "choose a path in a directory that you can write to")
+        })?;
+        let [live, power_loss] = ["live", "power-loss"].map(|name| staged.path().join(name));
+        let place = self.visit("copy the files of", move |branch, place| {
+            branch.copy_files(&live, &power_loss).map_err(|error| error.to_string())?;
+            Ok(place.to_owned())
+        })?;
+        fs::rename(&staged, directory).with_context(|| format!("cannot create `{name}`"))?;
+        Ok(format!("copied the files of {place} to {name}/live and {name}/power-loss\n\n"))
+    }
+
+    fn run_command(self, command: Vec<String>, console: &Console) -> Result<String> {
+        let streams = Streams::new(console).context("cannot pass on the standard streams")?;
+        let name = command[0].clone();
+        self.visit(&format!("run `{name}` on"), move |branch, place| {
+            streams.begin();
+            let status = branch.run_command(command, Rc::new(streams))?;
+            Ok(format!("`{name}` on {place} exited with status {status}\n\n"))
+        })
+    }
+
+    /// Makes the run, and calls `look` with the branch and the words for its node and time.
+    fn visit(
+        self,
+        verb: &str,
+        look: impl FnOnce(Branch<'_>, &str) -> Result<String, String> + Send + 'static,
+    ) -> Result<String> {
+        let (sender, result) = mpsc::channel();
+        let node = self.node.to_owned();
+        let options = self.options.branch(self.at.clone(), self.node, move |reached| {
+            _ = sender.send(reached.map(|branch| {
+                let place = format!("{node} at {}", Stamp(branch.now_ns()));
+                (look(branch, &place), place)
+            }));
+        });
+        match seedbed::run(self.loaded.entry.system, &self.loaded.scenario, self.seed, options) {
+            Ok(_) | Err(RunError::Cancelled) => {}
+            Err(RunError::Scenario(error)) => return Err(BadScenarios::from(*error).into()),
+            Err(error) => return Err(error.into()),
+        }
+        match result.recv()? {
+            Ok((text, place)) => text.map_err(|why| BadInput::error(format!("cannot {verb} {place}"), why)),
+            Err(run) => Err(breakpoint::unreached(self.at, &format!("it ends at {}", Stamp(run.end_ns)), &run.events)),
+        }
+    }
+}

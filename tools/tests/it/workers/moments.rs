@@ -1,0 +1,136 @@
+//! `dst replay --break-at --node` on programs. A command gets the standard streams of the process.
+
+use std::fs::{self, File};
+use std::io::{Read, Write};
+use std::process::{Command, Stdio};
+
+use nix::pty::openpty;
+use nix::sys::termios::{LocalFlags, tcgetattr};
+use tempfile::TempDir;
+
+use super::test::{command, run};
+use crate::dst::assert_has;
+
+/// The server counts the seconds, and never syncs them.
+const SCENARIO: &str = r#"
+[system]
+name = "programs"
+roles.client = { command = "sh", args = ["-c", "sleep 2; echo late >/late; sleep 4"] }
+
+[system.roles.server]
+command = "sh"
+args = ["-c", "ln -sfn .. /up; : >>/log; sync; while sleep 1; do echo tick >>/log; done"]
+env = { GREETING = "hello" }
+working_dir = "/usr"
+
+[run]
+main = "6s"
+max_down = "all"
+
+[[fault]]
+at = "3500ms"
+for = "500ms"
+do.crash = "server"
+
+[[fault]]
+at = "5s"
+for = "500ms"
+do.pause = "server"
+"#;
+
+/// The exit code of the run, which is unknown because its client performs no operations.
+const VERDICT: i32 = 4;
+
+struct Case(TempDir);
+
+impl Case {
+    fn new() -> Case {
+        let case = Case(tempfile::tempdir().unwrap());
+        fs::write(case.0.path().join("ticks.toml"), SCENARIO).unwrap();
+        case
+    }
+
+    fn replay(&self, flags: &str) -> Command {
+        let mut command = command(format!("replay ticks.toml 2 {flags}").trim_end());
+        command.current_dir(&self.0);
+        command
+    }
+
+    /// Returns the standard output and the standard error of a replay with a shell that gets this input.
+    fn shell(&self, node: &str, input: &str) -> [String; 2] {
+        let mut command = self.replay(&format!("--break-at 1500ms --node {node} -- sh"));
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
+        let output = child.wait_with_output().unwrap();
+        assert_eq!(output.status.code(), Some(VERDICT), "{output:?}");
+        [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap())
+    }
+}
+
+#[test]
+fn a_command_sees_the_node_of_that_moment_and_does_not_change_the_run() {
+    let case = Case::new();
+    let [out, err] =
+        case.shell("server-0", "echo $GREETING $PWD; cat /log; rm /log; printf '\\33'; echo oh >&2; exit 7");
+    assert_eq!(out, "hello /usr\ntick\n\x1b");
+    assert_has(&err, &["oh\n", "`sh` on server-0 at 1.500000000s exited with status 7", "digest"]);
+    assert!(err.ends_with(&run(&mut case.replay(""), VERDICT)), "{err}");
+}
+
+#[test]
+fn on_a_branch_servers_run_on_without_faults_and_clients_are_held() {
+    let case = Case::new();
+    assert_eq!(case.shell("server-0", "sleep 8; wc -l </log")[0], "9\n");
+    assert_eq!(case.shell("client-0", "sleep 8; test -e /late || echo held")[0], "held\n");
+}
+
+#[test]
+fn time_stands_still_at_the_prompt_of_a_terminal_which_is_restored_afterwards() {
+    let (case, pty) = (Case::new(), openpty(None, None).unwrap());
+    let echoes = || tcgetattr(&pty.slave).unwrap().local_flags.contains(LocalFlags::ECHO);
+    let mut command = case.replay("--break-at 1500ms --node server-0 -- sh -c");
+    command.arg("stty -echo; printf '?'; read name; date +$name:%S.%1N");
+    command.stdin(pty.slave.try_clone().unwrap()).stdout(Stdio::piped()).stderr(Stdio::null());
+    let mut child = command.spawn().unwrap();
+    child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+    assert!(!echoes());
+
+    // Virtual time would race ahead during any real work.
+    run(&mut case.replay(""), VERDICT);
+    let mut keyboard = File::from(pty.master);
+    keyboard.write_all(b"now\r").unwrap();
+    assert_eq!(String::from_utf8(child.wait_with_output().unwrap().stdout).unwrap(), "now:01.5\n");
+    assert!(echoes());
+}
+
+#[test]
+fn the_stacks_of_all_processes_are_shown_even_in_a_pause() {
+    let printed = run(&mut Case::new().replay("--break-at 5200ms --node server-0"), VERDICT);
+    assert_has(&printed, &["stacks of server-0 at 5.2", "waits in wait4", ": sleep 1", "libc"]);
+}
+
+#[test]
+fn a_copy_has_links_as_links_and_the_losses_of_the_run() {
+    let case = Case::new();
+    run(&mut case.replay("--break-at 3500ms --node server-0 --copy-files before"), VERDICT);
+    run(&mut case.replay("--break-at 3700ms --node server-0 --copy-files down"), VERDICT);
+    let log = |copy: &str| fs::read(case.0.path().join(copy).join("log")).unwrap();
+    assert_eq!(log("before/live"), b"tick\ntick\ntick\n");
+    assert_ne!(log("before/power-loss"), log("before/live"));
+    assert_eq!(log("before/power-loss"), log("down/live"));
+    assert_eq!(fs::read_link(case.0.path().join("before/live/up")).unwrap().as_os_str(), "..");
+}
+
+#[test]
+fn a_command_that_cannot_start_or_end_is_bad_input() {
+    let case = Case::new();
+    for (flags, why) in [
+        ("0s --node server-0 -- true", "has not started a program"),
+        ("1s --node server-0 -- nonsense", "no command `nonsense`"),
+        ("3700ms --node server-0 -- true", "is down"),
+        ("5200ms --node server-0 -- true", "is paused"),
+        ("3700ms --node client-0 -- sleep 1d", "did not end within"),
+    ] {
+        assert_has(&run(&mut case.replay(&format!("--break-at {flags}")), 2), &[why]);
+    }
+}
