@@ -54,12 +54,16 @@ impl Driver<'_> {
     /// Sends the requests of an operation, and returns the last reply that has a result.
     async fn send_requests(&mut self, kind: Kind, values: &mut Values) -> Result<Reply, Unsuccessful> {
         let requests = self.operations.get(kind).expect("only the given operations are drawn");
+        // A later reply, such as that to COMMIT, must not hide one whose value is damaged or cut off.
+        let is_counter = self.of_model.model == Model::Counter;
+        let has_value = |reply: &Reply| !is_counter && names_in(&reply.result).next().is_some();
+        let rank = |reply: &Reply| if has_value(reply) { 2 } else { u8::from(reply.has_group || reply.may_be_cut) };
         let mut result = Reply::default();
         for (index, request) in requests.iter().enumerate() {
             let position = if index == 0 { Position::First } else { Position::Later };
             match self.session.request(request, values, position).await {
                 Ok(reply) if reply.is_empty => return Ok(reply),
-                Ok(reply) if self.has_result(&reply) || !self.has_result(&result) => result = reply,
+                Ok(reply) if rank(&reply) >= rank(&result) => result = reply,
                 Ok(_) => {}
                 Err(problem) => {
                     // These two fail in the normal course of things.
@@ -78,10 +82,6 @@ impl Driver<'_> {
             }
         }
         Ok(result)
-    }
-
-    fn has_result(&self, reply: &Reply) -> bool {
-        if self.of_model.model == Model::Counter { reply.has_group } else { names_in(&reply.result).next().is_some() }
     }
 
     /// Converts the result of a read to a state of the model. An error says why it cannot be one.
