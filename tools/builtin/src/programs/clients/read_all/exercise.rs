@@ -2,6 +2,7 @@
 
 use check::jepsen::{Model, Value};
 use check::recording::{Function, Request};
+use seedbed::system::{Excuse, note_excuse};
 use seedbed::{OpError, time};
 
 use super::{Examination, compare_replicas};
@@ -13,6 +14,9 @@ use crate::programs::clients::locks::Leftovers;
 use crate::programs::config::operations::Kind;
 use crate::programs::server;
 use crate::programs::wire::Problem;
+
+/// How often an append must fail before the recovered value is given up.
+const APPEND_ATTEMPTS: usize = 2;
 
 /// What a transaction does to which keys.
 type Steps = Vec<(Function, String)>;
@@ -33,13 +37,7 @@ impl<'a> Examination<'a> {
                 let worked = self.shortest_transaction(|steps| steps.contains(&(function, key)));
                 self.transact(&worked.unwrap_or_else(|| vec![(function, key.to_owned())])).await?;
             }
-            Function::Append if client.has(Kind::Put) => {
-                // The value may have reached a limit of its size.
-                if client.write(function, key).await.is_err() {
-                    client.write(Function::Write, key).await?;
-                    client.write(function, key).await?;
-                }
-            }
+            Function::Append if client.has(Kind::Put) => self.append_or_replace(key).await?,
             _ => _ = client.write(function, key).await?,
         }
         // At the level `eventual`, a read would not have to show the write yet.
@@ -49,8 +47,20 @@ impl<'a> Examination<'a> {
         Ok(())
     }
 
-    /// Whether the last operation is the first of its kind through its server.
-    fn is_first(&mut self, function: Function) -> bool {
+    /// Appends to a key. If that keeps failing, the value may have reached a limit of its size, and is replaced first.
+    async fn append_or_replace(&mut self, key: &str) -> Result<(), Unsuccessful> {
+        for _ in 0..APPEND_ATTEMPTS {
+            if self.client.write(Function::Append, key).await.is_ok() {
+                return Ok(());
+            }
+        }
+        self.client.write(Function::Write, key).await?;
+        note_excuse(Excuse::ReplacedValue);
+        self.client.write(Function::Append, key).await.map(drop)
+    }
+
+    /// Notes the last operation, and returns whether it is the first of its kind through its server.
+    fn mark_examined(&mut self, function: Function) -> bool {
         self.examined.insert((self.client.driver.session.entry().map(|server| server.id), function))
     }
 
@@ -59,7 +69,7 @@ impl<'a> Examination<'a> {
     fn rival(&mut self, function: Function) -> Option<Invoker<'a>> {
         let (own, servers) = (self.client.driver.session.entry()?.id, server::surviving(self.client.params));
         let next = servers.iter().find(|server| server.id > own).or(servers.first())?;
-        let mut rival = self.is_first(function).then(|| Invoker::new(self.client.params))?;
+        let mut rival = self.mark_examined(function).then(|| Invoker::new(self.client.params))?;
         rival.driver.session.choose(next);
         Some(rival)
     }
@@ -67,7 +77,7 @@ impl<'a> Examination<'a> {
     /// Reads a key until that succeeds. The first write of its kind through a server is read from all servers, and the
     /// later ones from each server in turn.
     async fn read_back(&mut self, function: Function, key: &str) {
-        let is_first = self.is_first(function);
+        let is_first = self.mark_examined(function);
         let mut is_read = false;
         for _ in 0..self.readers.len() {
             self.readers.rotate_left(1);
@@ -186,9 +196,9 @@ impl<'a> Examination<'a> {
 
     /// Replaces the value of a key with a compare-and-set. A second one with the same old value must have no effect.
     async fn cas(&mut self, key: &str) -> Result<(), Unsuccessful> {
-        let old = match self.client.read(key).await {
-            Ok(found) if found.value != Value::Nil => found.value,
-            _ => self.client.write(Function::Write, key).await?,
+        let old = match self.client.read(key).await?.value {
+            Value::Nil => self.client.write(Function::Write, key).await?,
+            recovered => recovered,
         };
         self.client.after_own_write(async |client| client.cas(key, &old).await).await?;
         _ = self.client.cas(key, &old).await;
