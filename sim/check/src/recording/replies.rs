@@ -15,7 +15,7 @@ use crate::{Findings, Violation, Violations};
 /// be unrecognized only at its timeout, so one client sees no more than six in a run of the default length.
 const RELAPSES: usize = 3;
 
-/// Checks that no reply or notification is [corrupt](Cause::Corrupt). The violation is `bad-reply`.
+/// Checks that no reply to a request and no notification is [corrupt](Cause::Corrupt). The violation is `bad-reply`.
 pub fn intact(recording: &Recording) -> Violations {
     let of_requests = recording.requests.iter().filter_map(|it| Some((failure(&it.completion)?, &it.client)));
     let of_watches = recording.subscriptions.iter().filter_map(|it| Some((failure(&it.end)?, &it.client)));
@@ -29,7 +29,7 @@ pub fn intact(recording: &Recording) -> Violations {
 /// Checks that the servers have mostly answered in a way that the clients know while no fault was active.
 ///
 /// The result is undecided after three relapses without a fault in between. So it is if a step has had an
-/// unrecognized reply without a fault, or no reply three times in a row although the servers had recovered.
+/// unrecognized reply, or no reply three times in a row, although the servers had recovered from the last fault.
 pub fn understood(recording: &Recording) -> Findings {
     let undecided = relapses(recording).map(|relapses| {
         let times: Vec<String> = relapses.iter().map(|(at, _)| at.to_string()).collect();
@@ -97,7 +97,7 @@ fn undisturbed_failure(recording: &Recording) -> Option<String> {
     };
     // The times of the silences of each step since each fault.
     let mut silences: BTreeMap<(&str, u64), Vec<u64>> = BTreeMap::new();
-    for Step { name, began, completion, .. } in &recording.steps {
+    for Step { name, server, began, completion, .. } in &recording.steps {
         if completion.as_ref().is_some_and(|completion| completion.result.is_ok()) {
             silences.retain(|(other, _), _| other != name);
         }
@@ -110,9 +110,31 @@ fn undisturbed_failure(recording: &Recording) -> Option<String> {
         if failure.cause == Cause::Silence && (*since == 0 || has_served(*silences.last().unwrap_or(since), *began)) {
             silences.push(at.ns);
         }
-        if silences.len() == RELAPSES || matches!(failure.cause, Cause::Unrecognized | Cause::Corrupt) {
+        // The steps of a server wait until it is ready, whereas an action can begin during a recovery.
+        let has_recovered = || server.is_some() || *since == 0 || has_served(*since, *began);
+        let is_unexplained = failure.cause == Cause::Corrupt || failure.cause == Cause::Unrecognized && has_recovered();
+        if silences.len() == RELAPSES || is_unexplained {
             return Some(format!("{name} did not succeed at {at}, although no fault was active\n  {}", failure.text));
         }
     }
     None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::jepsen::Model;
+
+    #[test]
+    fn an_action_may_get_an_unrecognized_reply_while_the_servers_recover() {
+        let is_undecided = |fault_free_since| {
+            let at = Moment { ns: 9, ..Moment::default() };
+            let failure = Failure { cause: Cause::Unrecognized, may_take_effect: true, text: String::new() };
+            let completion = Some(Completion { at, result: Err(failure), fault_free_since });
+            let step = Step { name: "compact".to_owned(), server: None, began: at, setback: None, completion };
+            understood(&Recording { steps: vec![step], ..Recording::new(Model::Register.into()) }).undecided.is_some()
+        };
+        assert!(is_undecided(Some(0)));
+        assert!(!is_undecided(Some(5)));
+    }
 }

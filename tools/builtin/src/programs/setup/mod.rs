@@ -140,9 +140,13 @@ pub(super) async fn act(cx: Client<Params>, name: String) -> bool {
 fn end(index: usize, result: &Result<(), Failed>) {
     let mut completion =
         record::completion(result.as_ref().copied().map_err(|it| it.problem.failure(OpError::Unknown)));
-    // An action counts as a fault, but those that overlap are no excuse for each other's silence.
-    if let (Some(completion), Err(Failed { problem: Problem::NoReply(_), .. })) = (&mut completion, result) {
-        completion.fault_free_since = only_actions_since();
+    // An action counts as a fault, but is no excuse for itself. Nor do those that overlap excuse each other's silence.
+    if let (Some(completion), Err(Failed { problem, .. })) = (&mut completion, result) {
+        let began = record::with(|recording| recording.steps[index].began);
+        let is_undisturbed = completion.fault_free_since.is_some_and(|since| since <= began.ns);
+        if is_undisturbed || matches!(problem, Problem::NoReply(_)) {
+            completion.fault_free_since = only_actions_since();
+        }
     }
     record::with(|recording| recording.steps[index].completion = completion);
 }
