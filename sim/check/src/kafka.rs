@@ -171,9 +171,14 @@ impl<'a> Judge<'a> {
     fn contents(&mut self) -> Contents<'a> {
         let Judge { history, time, .. } = *self;
         let sent = self.attempts(|op| if let LogOp::Send { key, msg } = op { vec![(&**key, *msg)] } else { vec![] });
-        let polled =
-            batches(history).flat_map(|it| it.messages.iter().map(move |&(offset, msg)| (it.at, it.key, offset, msg)));
-        let mut shown = Vec::from_iter(sends(history).map(|it| (it.at, it.key, it.offset, it.msg)).chain(polled));
+        let mut shown = Vec::from_iter(sends(history).map(|it| (it.at, it.key, it.offset, it.msg)));
+        // A reply counts even for the keys that its poll has not asked for.
+        for (_, at, ret) in completed(history) {
+            let LogRet::Messages(found) = ret else { continue };
+            for (key, messages) in found {
+                shown.extend(messages.iter().map(|&(offset, msg)| (at, key.as_str(), offset, msg)));
+            }
+        }
         sort::by_key(&mut shown, |(at, ..)| *at);
 
         let (mut contents, mut offsets) = (Contents::new(), BTreeMap::new());
@@ -303,7 +308,9 @@ mod tests {
     #[test]
     fn each_anomaly_is_found() {
         let failed = Operation::failed(1, 3..4, LogOp::Send { key: "k".into(), msg: 3 });
+        let unasked = Operation { op: LogOp::Poll { offsets: Offsets::new() }, ..poll(5, 0, &[(30, 9)]) };
         for (more, expected) in [
+            (vec![unasked], "9, which had not been sent"),
             (vec![send(1, 3, 20)], "the offset 20 has the message 2"),
             (vec![send(0, 3, 15)], "received offset 15 at"),
             (vec![poll(5, 0, &[(10, 1), (11, 1)])], "the message 1 has the offsets 10 and 11"),
