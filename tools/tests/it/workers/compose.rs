@@ -27,7 +27,14 @@ fn an_imported_service_gets_its_command_unchanged_and_waits_for_the_health_check
     project.write("sleep", fs::read("/bin/sleep").unwrap());
     let sleep = json!({ "type": "bind", "source": project.path("sleep"), "target": "/sleep", "read_only": true });
     let services = json!({
-        "db": { "image": "./layout", "command": ["exec /sleep 999"], "volumes": [sleep], "mem_limit": "1" },
+        "db": {
+            "image": "./layout",
+            "command": ["exec /sleep 999"],
+            "volumes": [sleep],
+            "mem_limit": "1",
+            "healthcheck": { "interval": "3m0s", "timeout": "0s" },
+        },
+        "unused": { "image": "./layout", "command": ["pytest", "--junitxml=/out.xml"], "scale": 0 },
         "client": {
             "image": "./layout",
             "command": ["echo $${a} {name} {{x}} $${B}; exit 3"],
@@ -47,9 +54,12 @@ fn each_key_that_cannot_be_honoured_is_named_and_nothing_is_written() {
     let services = json!({
         "a": { "scale": 2, "volumes": [{ "type": "volume", "source": "v", "target": "/data" }] },
         "b": { "network_mode": "host", "future": 1, "networks": { "default": { "ipv4_address": "10.1.1.1" } } },
+        "c": { "healthcheck": { "disable": true } },
+        "d": { "depends_on": { "c": { "condition": "service_healthy" } } },
     });
     project.write("c.json", json!({ "services": services }).to_string());
-    let keys = ["a.volumes (/data)", "cannot share", "b.network_mode", "b.future", "b.networks.ipv4_address"];
+    let keys =
+        ["a.volumes (/data)", "cannot share", "b.network_mode", "b.future", "b.networks.ipv4_address", "c.healthcheck"];
     assert_has(&project.error("new scenario c.json app"), &keys);
     assert!(!project.path("scenarios").exists());
 }

@@ -13,6 +13,7 @@ mod volumes;
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::Result;
 use regex_lite::Regex;
@@ -20,7 +21,7 @@ use seedbed::scenario::{Part, ScenarioFile};
 use toml::{Table, toml};
 
 use self::findings::Findings;
-use self::project::{Project, Service};
+use self::project::{Healthcheck, Project, Service};
 use self::role::{CLIENT, Converter, role_name};
 use super::programs::{SYSTEM, tomorrow};
 use crate::base::exit::BadInput;
@@ -54,7 +55,8 @@ pub(super) fn is_compose_file(argument: &str) -> bool {
 pub(super) fn scenario(file: &Path) -> Result<ScenarioFile> {
     let mut project = Project::read(file)?;
     let mut findings = Findings::default();
-    let suite = project.services.iter().find_map(|(name, service)| Some((name.clone(), report_of(service)?)));
+    let mut scaled_up = project.services.iter().filter(|(_, service)| service.replicas() > 0);
+    let suite = scaled_up.find_map(|(name, service)| Some((name.clone(), report_of(service)?)));
     let suite_name = suite.as_ref().map(|(name, _)| name);
     select_services(&mut project, suite_name, &mut findings);
     check_top_level(&project, &mut findings);
@@ -90,14 +92,22 @@ pub(super) fn scenario(file: &Path) -> Result<ScenarioFile> {
         roles.insert(CLIENT.to_owned(), placeholder_client(&project).into());
     }
     let date = tomorrow();
+    let setup_timeout = format!("{}s", setup_timeout(&project).as_secs());
     Ok(ScenarioFile {
         description: format!("The services of {}", file.display()),
         system: toml! { name = SYSTEM roles = roles },
         swarm: Some(toml! { application = application }),
-        run: toml! { setup_timeout = "120s" seeds_per_setup = 50 quiet = "120s" date = date },
+        run: toml! { setup_timeout = setup_timeout seeds_per_setup = 50 quiet = "120s" date = date },
         comments: [(Part::System, remarks.join("\n")), (Part::Swarm, SWARM.into()), (Part::Run, RUN.into())].into(),
         ..ScenarioFile::default()
     })
+}
+
+/// Two minutes, and time for two health checks of each service, since each service may wait for the previous one.
+fn setup_timeout(project: &Project) -> Duration {
+    let of_image = Healthcheck::default();
+    let checks = project.services.values().map(|service| service.healthcheck.as_ref().unwrap_or(&of_image));
+    Duration::from_secs(120) + checks.map(|check| 2 * check.first_interval().duration()).sum::<Duration>()
 }
 
 /// The path of the JUnit report that a service writes, if it is a test suite.

@@ -8,6 +8,7 @@ use std::process::Command;
 
 use anyhow::Result;
 use regex_lite::Regex;
+use seedbed::Time;
 use serde::Deserialize;
 
 use crate::base::exit::BadInput;
@@ -113,12 +114,27 @@ pub(super) enum Condition {
 pub(super) struct Healthcheck {
     pub test: Vec<String>,
     pub disable: bool,
-    pub interval: Option<String>,
-    pub timeout: Option<String>,
-    pub start_period: Option<String>,
-    pub start_interval: Option<String>,
+    pub interval: Option<Time>,
+    pub timeout: Option<Time>,
+    pub start_period: Option<Time>,
+    pub start_interval: Option<Time>,
     #[serde(flatten)]
     pub other: Other,
+}
+
+impl Healthcheck {
+    /// The time between the checks up to the first success, with Docker's defaults.
+    pub(super) fn first_interval(&self) -> Time {
+        match unless_zero(self.start_period) {
+            Some(_) => unless_zero(self.start_interval).unwrap_or(Time::from_secs(5)),
+            None => unless_zero(self.interval).unwrap_or(Time::from_secs(30)),
+        }
+    }
+}
+
+/// To Docker, a duration of zero means the default.
+pub(super) fn unless_zero(duration: Option<Time>) -> Option<Time> {
+    duration.filter(|duration| duration.nanos() > 0)
 }
 
 #[derive(Deserialize)]
@@ -197,12 +213,14 @@ fn normalize(file: &Path) -> Result<String> {
 /// The command of Compose, which is either a plugin of Docker or an executable of its own.
 fn compose() -> Result<Command> {
     for (executable, args) in [("docker", &["compose"][..]), ("docker-compose", &[])] {
-        if Command::new(executable).args(args).arg("version").output().is_ok_and(|output| output.status.success()) {
+        // Compose 1 cannot print JSON.
+        let version = Command::new(executable).args(args).args(["version", "--short"]).output();
+        if version.is_ok_and(|output| output.status.success() && !output.stdout.starts_with(b"1.")) {
             let mut command = Command::new(executable);
             command.args(args);
             return Ok(command);
         }
     }
     let help = "install Docker Compose, for example the package docker-compose of conda-forge; it needs no daemon";
-    Err(BadInput::error("expected `docker compose` or `docker-compose`, found neither", help))
+    Err(BadInput::error("expected `docker compose` or `docker-compose` in version 2 or later, found neither", help))
 }

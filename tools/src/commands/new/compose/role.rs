@@ -7,7 +7,7 @@ use regex_lite::Regex;
 use toml::{Table, Value, toml};
 
 use super::findings::Findings;
-use super::project::{Condition, Healthcheck, Other, Project, Service};
+use super::project::{Condition, Healthcheck, Other, Project, Service, unless_zero};
 
 pub(super) const CLIENT: &str = "client";
 
@@ -136,21 +136,20 @@ impl Converter<'_> {
             }
             return Some("exit".into());
         }
+        if health.is_none() && self.is_awaited(Condition::Healthy) {
+            self.findings.refuse(self.key("healthcheck"), "it is disabled, but another service waits for it");
+        }
         let health = health?;
         self.add_findings("healthcheck.", &health.other);
 
-        // These are Docker's defaults. Only the checks up to the first success matter.
-        let interval = match health.start_period {
-            Some(_) => health.start_interval.as_deref().unwrap_or("5s"),
-            None => health.interval.as_deref().unwrap_or("30s"),
-        };
         let run = health.test.split_first().map(|(form, words)| match form.as_str() {
             "CMD-SHELL" => Value::from(literal(&words.join(" "))),
             _ => Vec::from_iter(words.iter().map(|word| literal(word))).into(),
         });
+        let interval = health.first_interval().to_string();
         let mut check = toml! { interval = interval };
         set(&mut check, "run", run);
-        set(&mut check, "timeout", health.timeout.clone());
+        set(&mut check, "timeout", unless_zero(health.timeout).map(|it| it.to_string()));
         Some(toml! { check = check }.into())
     }
 
