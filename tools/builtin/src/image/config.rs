@@ -18,6 +18,8 @@ pub(super) struct ConfigFile {
 pub(super) struct Platform {
     os: String,
     architecture: String,
+    /// The level of the instruction set, such as `v3`.
+    pub variant: Option<String>,
 }
 
 impl Platform {
@@ -56,7 +58,7 @@ pub(super) fn parse(bytes: &[u8]) -> io::Result<ConfigFile> {
     let file: ConfigFile = serde_json::from_slice(bytes)
         .map_err(|error| io::Error::other(format!("its configuration is invalid: {error}")))?;
     if !file.platform.is_supported() {
-        let Platform { os, architecture } = file.platform;
+        let Platform { os, architecture, .. } = file.platform;
         return Err(io::Error::other(format!("expected the platform linux/amd64, found {os}/{architecture}")));
     }
     Ok(file)

@@ -74,19 +74,31 @@ impl Store {
     pub(super) fn find(&self, mut tag: Option<&str>) -> io::Result<Parts> {
         if self.members.is_some() && self.file("manifest.json").is_ok() {
             let mut images: Vec<Parts> = self.json("manifest.json")?;
+            let tags = Vec::from_iter(images.iter().flat_map(|image| image.repo_tags.clone()).flatten());
             images.retain(|image| tag.is_none_or(|tag| image.repo_tags.iter().flatten().any(|known| known == tag)));
-            return only(images);
+            return only(images, &tags);
         }
         let mut name = "index.json".to_owned();
+        if self.file(&name).is_err() {
+            let remedy = "a plain root file system must be a directory";
+            return Err(Error::other(format!("expected an OCI layout or an archive of `docker save`; {remedy}")));
+        }
         loop {
             match self.json(&name)? {
                 Document::Index { mut manifests } => {
                     manifests.retain(|it| it.platform.as_ref().is_none_or(Platform::is_supported));
                     // Only the outermost index has tags.
+                    let tags = Vec::from_iter(manifests.iter().filter_map(|it| it.annotations.get(TAG).cloned()));
                     if let Some(tag) = tag.take() {
                         manifests.retain(|it| it.annotations.get(TAG).is_some_and(|known| known == tag));
                     }
-                    name = only(manifests)?.file()?;
+                    // Of the variants of an image, the lowest needs the fewest features of the processor.
+                    let variant = |it: &Descriptor| it.platform.as_ref().and_then(|platform| platform.variant.clone());
+                    manifests.sort_by_key(|it| (it.annotations.get(TAG).cloned(), variant(it)));
+                    manifests.dedup_by(|it, lower| {
+                        variant(it) > variant(lower) && it.annotations.get(TAG) == lower.annotations.get(TAG)
+                    });
+                    name = only(manifests, &tags)?.file()?;
                 }
                 Document::Manifest { config, layers } => {
                     let layers = layers.iter().map(Descriptor::file).collect::<io::Result<_>>()?;
@@ -170,11 +182,15 @@ fn members(archive: File) -> io::Result<BTreeMap<PathBuf, (u64, u64)>> {
     Ok(members)
 }
 
-fn only<T>(mut images: Vec<T>) -> io::Result<T> {
-    match images.len() {
-        1 => Ok(images.remove(0)),
-        count => Err(Error::other(format!("expected one image for linux/amd64, found {count}: select it as PATH:TAG"))),
+fn only<T>(mut images: Vec<T>, tags: &[String]) -> io::Result<T> {
+    if images.len() == 1 {
+        return Ok(images.remove(0));
     }
+    let remedy = match tags {
+        [] => "save a single image for that platform".to_owned(),
+        _ => format!("select it as PATH:TAG, with one of the tags {}", tags.join(", ")),
+    };
+    Err(Error::other(format!("expected one image for linux/amd64, found {}: {remedy}", images.len())))
 }
 
 /// The SHA-256 hash in hexadecimal.

@@ -108,7 +108,12 @@ impl Project {
         entry["mediaType"] = "application/vnd.oci.image.manifest.v1+json".into();
         entry["annotations"] = json!({ "org.opencontainers.image.ref.name": "one" });
         let other = json!({ "digest": digest(b""), "platform": { "os": "linux", "architecture": "arm64" } });
-        self.write("layout/index.json", json!({ "schemaVersion": 2, "manifests": [other, entry] }).to_string());
+        let variant = json!({ "os": "linux", "architecture": "amd64", "variant": "v4" });
+        let variant = json!({ "digest": digest(b""), "platform": variant, "annotations": entry["annotations"] });
+        self.write(
+            "layout/index.json",
+            json!({ "schemaVersion": 2, "manifests": [other, entry, variant] }).to_string(),
+        );
         self.write("layout/oci-layout", r#"{"imageLayoutVersion":"1.0.0"}"#);
         manifest
     }
@@ -209,7 +214,7 @@ fn an_image_can_be_a_tag_an_archive_or_a_directory() {
     project.scenario("./oci.tar:one", "").prints("it runs");
     project.scenario("./root", "args = ['sh', '-c', 'echo /bin/*']").prints("/bin/cat /bin/sh /bin/stat");
     assert_has(&project.scenario("./root", "").error("replay s.toml 1"), &["no entry point and no command"]);
-    assert_has(&project.scenario("./layout:two", "").error("replay s.toml 1"), &["found 0"]);
+    assert_has(&project.scenario("./layout:two", "").error("replay s.toml 1"), &["found 0", "one of the tags"]);
 }
 
 #[test]
