@@ -16,7 +16,10 @@ const BRACKET_OPERATORS: [&str; 7] = ["()", "[]", "<=>", "<<=", "<<", "<=", "<"]
 /// Normalizes a symbol of C, C++, Rust or Go, or its name as `nm`, a debugger or a backtrace prints it.
 pub(crate) fn normalized(name: &str) -> String {
     // A symbol of a library may have a version, and a function in Go's assembly language has its calling convention.
-    let name = name.split_once("@GLIBC").map_or(name, |(name, _)| name.trim_end_matches('@'));
+    let name = name.split_once("@@").or_else(|| name.split_once("@GLIBC")).map_or(name, |(name, _)| name);
+    if let Some(function) = name.strip_suffix(" [clone .cold]") {
+        return normalized(function) + ".cold";
+    }
     let name = without_clone_suffixes(name.trim_end_matches(".abi0"));
     let name = without_types(&demangled(name).unwrap_or_else(|| name.replace("%2e", ".")));
     match name.rsplit_once("::h") {
@@ -83,6 +86,9 @@ fn without_types(mut rest: &str) -> String {
             }
         } else if next == ' ' && has_parameters {
             rest = rest.trim_start_matches(|it: char| it.is_alphabetic() || " &".contains(it));
+        } else if rest.starts_with(" (") && !rest.starts_with(" (anonymous namespace)") {
+            // gdb puts a blank before the arguments.
+            rest = &rest[1..];
         } else {
             // What has come before a blank was the return type.
             if next == ' ' {
@@ -133,7 +139,8 @@ mod tests {
         let rows: &[&[&str]] = &[
             &["trim", "trim.part.0", "trim.constprop.0.isra.0", "trim.llvm.123", "trim@@GLIBC_2.2.5", "_ZL4trimi"],
             &["trim", "_ZN12_GLOBAL__N_14trimEv", "(anonymous namespace)::trim()", "unsigned int* trim<int>(int)"],
-            &["trim.cold", "_Z4trimi.cold"],
+            &["trim.cold", "_Z4trimi.cold", "trim(int) [clone .cold]"],
+            &["trim", "trim@@STORE_3.0.0", "trim (length=0x1)", "void (anonymous namespace)::trim<int>()"],
             &["store::Log::append", "_ZN5store3Log6appendEi", "_ZNK5store3Log6appendEPKc.isra.0"],
             &["store::Log::append", "_ZN5store3LogIiE6appendIcEEvT_", "_ZN5store3Log6appendB5cxx11Ev"],
             &["store::Log::append", "store::Log::append(int (*)(int)) const & [clone .part.0]"],
