@@ -181,7 +181,7 @@ class Etcd(seedbed.Client):
         keys = list(dict.fromkeys(key for _, key, _ in steps))
         try:
             response = self.ask("kv/txn", success=[{"request_range": {"key": encode(key)}} for key in keys])
-        except Unknown as error:
+        except (Unknown, OSError, *self.errors) as error:
             raise Fail(error) from error
         found = {key: (pairs(response, index) or [{}])[0] for index, key in enumerate(keys)}
         lists = {key: decode(pair.get("value", "")).split() for key, pair in found.items()}
@@ -221,7 +221,9 @@ class Etcd(seedbed.Client):
         try:
             self.check_snapshot(at, pairs(self.ask("kv/range", **span("r"), revision=at)))
             self.check_options(at)
-        except Fail:
+        except Fail as error:
+            if "compacted" not in str(error):
+                raise
             return f"revision {at} is compacted"
         return f"read revision {at}"
 
@@ -248,7 +250,7 @@ class Etcd(seedbed.Client):
             for number, lease in list(leases.items()):
                 if self.examine(number) and lease.ttl < FOREVER:
                     raise Fail(f"the lease {number} has not expired")
-        live = [number for number, lease in leases.items() if not lease.has_ended]
+        live = [number for number, lease in list(leases.items()) if not lease.has_ended]
         if self.is_final or len(live) < 3:
             return self.grant()
         number = self.random.choice([*live, self.random.choice(list(leases))])

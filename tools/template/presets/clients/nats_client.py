@@ -179,7 +179,7 @@ class JetStream(seedbed.Client):
         await asyncio.gather(*(self.work(message, began) for message in messages))
 
         floor = (await self.js.consumer_info("jobs", "workers")).ack_floor.stream_seq
-        waiting = [sequence for sequence in open_jobs.values() if sequence]
+        waiting = [sequence for sequence in list(open_jobs.values()) if sequence]
         DELIVERIES.check(all(sequence > floor for sequence in waiting), ack_floor=floor, unacknowledged=waiting)
         if self.is_final and waiting:
             raise Fail(f"the jobs {waiting} have not been delivered")
