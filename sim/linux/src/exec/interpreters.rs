@@ -38,7 +38,7 @@ pub(super) fn hit_dispatch(thread: &Thread, memory: &VirtualMemory, slices: &mut
     }
 }
 
-/// Switches the dispatches on, because the process is about to get another thread.
+/// Sets the breakpoints at the jumps that dispatch bytecodes, because the process is about to get another thread.
 pub(super) fn prepare_for_thread(thread: &Thread, memory: &VirtualMemory) {
     if thread.process.thread_count() == 1 {
         world::with(|world| world.preemptions.renew_bytecode_allowance(world.kernel.here()));
@@ -46,8 +46,9 @@ pub(super) fn prepare_for_thread(thread: &Thread, memory: &VirtualMemory) {
     arm(memory);
 }
 
-/// Switches the dispatches on again after some system calls, since their hits may have been used up long before a race.
-/// The chance falls with the number of `calls` that the thread has made beside others, which bounds the cost.
+/// Sets those breakpoints again after some system calls, since their hits may have been used up long before a race.
+/// The chance falls with the number of `calls` that the thread has made beside others, which bounds the cost. With
+/// one other thread, it is 1 for the first four calls, 1/2 for the next four, and so on.
 pub(super) fn after_call(thread: &Thread, memory: &VirtualMemory, calls: &mut u64) {
     let others = thread.process.thread_count().saturating_sub(1) as u64;
     if others > 0 && memory.space().is_some_and(|space| space.has_dispatches()) {

@@ -17,8 +17,8 @@ struct Placed<'e> {
 
 /// Whether some order of the operations explains all results, numbers and notifications.
 pub(super) fn holds(model: Model, events: &[Event]) -> bool {
-    let candidates =
-        ops(events).filter(|op| op.result.is_ok() || (op.result == Err(true) && op.function != Function::Read));
+    let candidates = ops(events)
+        .filter(|op| op.result.is_ok() || (op.result == Err(Error::Unknown) && op.function != Function::Read));
     numbers_of_values(events, model)
         .is_some_and(|numbers| extend(model, events, &numbers, &[], &Vec::from_iter(candidates)))
 }
@@ -189,7 +189,7 @@ fn is_known_by(events: &[Event], op: &Op, time: u64) -> bool {
 /// The guarantee for a set that need not be linearizable. Only the numbers, of one scale, order its additions.
 pub(super) fn holds_eventually(events: &[Event]) -> bool {
     let Some(numbers) = numbers_of_values(events, Model::Set) else { return false };
-    let additions = Vec::from_iter(ops(events).filter(|op| op.written().is_some() && op.result != Err(false)));
+    let additions = Vec::from_iter(ops(events).filter(|op| op.written().is_some() && op.result != Err(Error::Failed)));
     let numbers_of = |op: &Op| numbers.get(&(op.key, op.values[0])).copied().unwrap_or_default();
     let compare = |one: &Op, other: &Op| {
         let comparable = numbers_of(one).iter().filter(|(scale, _)| *scale == Scale::Revision || one.key == other.key);

@@ -30,8 +30,15 @@ struct Op {
     old: i64,
     invoked: u64,
     ended: u64,
-    /// `Err` says whether it may take effect.
-    result: Result<Numbers, bool>,
+    result: Result<Numbers, Error>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Error {
+    /// The operation has had no effect.
+    Failed,
+    /// It may take effect.
+    Unknown,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -106,7 +113,11 @@ impl Case {
             };
             let result = match op.result {
                 Ok(numbers) => Ok(Reply { value: found.unwrap_or_default(), numbers }),
-                Err(may_take_effect) => Err(Failure { cause: Cause::Refusal, may_take_effect, text: String::new() }),
+                Err(error) => Err(Failure {
+                    cause: Cause::Refusal,
+                    may_take_effect: error == Error::Unknown,
+                    text: String::new(),
+                }),
             };
             let completion = Some(Completion { at: at(op.ended), result, fault_free_since: None });
             let request =

@@ -19,10 +19,13 @@ pub(super) const ALL: &[Mutation<Event>] = &[
         events.push(Event::Op(one));
         Some(())
     }),
-    ("lose a reply", |events, draws| op(events, draws, |op| op.result.is_ok()).map(|op| op.result = Err(true))),
+    ("lose a reply", |events, draws| {
+        op(events, draws, |op| op.result.is_ok()).map(|op| op.result = Err(Error::Unknown))
+    }),
     ("alter an outcome", |events, draws| {
-        op(events, draws, |_| true)
-            .map(|op| op.result = if op.result == Err(false) { Ok(Numbers::default()) } else { Err(false) })
+        op(events, draws, |_| true).map(|op| {
+            op.result = if op.result == Err(Error::Failed) { Ok(Numbers::default()) } else { Err(Error::Failed) }
+        })
     }),
     ("alter a read", |events, draws| {
         let values = &mut op(events, draws, |op| op.function == Function::Read && op.result.is_ok())?.values;

@@ -105,7 +105,7 @@ impl State {
         }
     }
 
-    /// Moves the end of a fault forward. Its former entry on the agenda will find nothing to undo.
+    /// Makes a fault end earlier. Its former entry on the agenda will find nothing to undo.
     fn shorten(&mut self, id: u32, at: u64) {
         let active = self.active.get_mut(&id).expect("its ending has not been pruned");
         if active.ends.is_none_or(|ends| at < ends) {

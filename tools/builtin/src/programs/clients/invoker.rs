@@ -24,7 +24,8 @@ pub(super) struct Invoker<'a> {
     /// The lengths of its values, which only the main workload draws.
     ///
     /// The trial does not draw them, because a server might leave a stale tail after a shorter value, and that bug
-    /// would look like an error in a template. The final workload needs a length that it can insist on.
+    /// would look like an error in a template. The final workload repeats each write until it succeeds, so it must
+    /// not get past a server that refuses long values by drawing a short one.
     pub length: Length,
     pub log: Rc<Log>,
     /// The pause for [`Invoker::after_own_write`].
