@@ -96,7 +96,8 @@ pub(crate) fn smallest(original: &Original, start: &Original, mut judge: Judge<'
     let Search { case, report, mut judge, .. } = search;
     // Failure rates are not worth their runs for an unfinished result.
     let mut necessity = None;
-    if judge.cutoff().is_none() {
+    if judge.cutoff().or(exploration_cutoff).is_none() {
+        judge.progress.now("measuring failure rates".to_owned());
         let measured = triggers::necessity(&mut judge, &case)?;
         if !judge.batch.stop.is_interrupted() {
             necessity = Some(measured);
