@@ -32,9 +32,9 @@ pub(crate) const TEST: &str = "test:";
 /// How many lines of output explain a suite that has no proper result.
 const LAST_LINES: usize = 8;
 
-/// The longest pause between two executions during the faults. The start of a test runner costs much CPU time and
-/// hardly any virtual time, so a short suite would otherwise start hundreds of times in a run.
-const MAX_PAUSE: Duration = Duration::from_millis(500);
+/// The bound of the pause after each execution during the faults, in milliseconds. The last one is repeated. They grow
+/// because the start of a test runner costs a second of CPU time and hardly any virtual time.
+const MAX_PAUSES_MS: [u64; 7] = [500, 500, 500, 1000, 2000, 4000, 8000];
 
 thread_local! {
     /// When the setup has ended, in virtual nanoseconds. Each run has a thread of its own.
@@ -87,10 +87,19 @@ pub(crate) async fn try_without_faults(params: &Rc<Params>) {
 /// The workload `tests`: it repeats the suite until its phase ends. The last execution may finish, and so clean up.
 pub(crate) async fn during_faults(cx: Client<Params>, _: NoArgs) {
     let suite = suite(&cx.params);
+    let mut bounds = MAX_PAUSES_MS.into_iter().map(Duration::from_millis);
+    let mut bound = Duration::ZERO;
     while cx.running() && cx.params.is_set_up() {
         let result = execute(&cx.params, &suite.during_faults).await;
         judge(suite, result, When::DuringFaults);
-        time::sleep(rand::duration(Duration::ZERO, MAX_PAUSE)).await;
+
+        bound = bounds.next().unwrap_or(bound);
+        let end_of_phase = async {
+            while cx.running() {
+                time::sleep(PAUSE).await;
+            }
+        };
+        _ = time::timeout(rand::duration(Duration::ZERO, bound), end_of_phase).await;
     }
 }
 
