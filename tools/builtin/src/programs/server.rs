@@ -104,6 +104,12 @@ pub(crate) async fn serve(params: Rc<Params>) {
         return pending().await;
     }
 
+    // Without a health check, only the failures of its clients would show this.
+    if setup_time_left().is_some() && starts_of(this).in_setup > 1 && params.roles[CLIENT].tests.is_some() {
+        let name = this.name();
+        note_hint(format!("{name} has restarted during the setup; `--node {name} --kind log` shows its output"));
+    }
+
     // A server that is misconfigured would otherwise start a hundred times before the setup reports it.
     if setup_time_left().is_some() && starts_of(this).in_setup > START_LIMIT {
         time::sleep(SLOW_RESTART).await;

@@ -87,6 +87,12 @@ fn a_suite_that_hangs_during_the_faults_leaves_time_for_the_last_execution() {
 }
 
 #[test]
+fn a_server_that_does_not_stay_up_is_named() {
+    let failing = suite(&format!("sleep 3; {}", report(FAIL))).replace("['999']", "['0.5']\nrestart_on_exit = true");
+    assert_has(&on(&failing, "replay FILE 1").out, &["server-0 has restarted during the setup"]);
+}
+
+#[test]
 fn the_servers_get_the_time_to_recover() {
     // The run begins at midnight.
     let slow = after_setup("after", &format!("[ $(date +%S) -ge 50 ] && {}", report(PASS)));

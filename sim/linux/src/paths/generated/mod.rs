@@ -60,8 +60,15 @@ const LINKS: [Generated; 7] = [
     ("proc/thread-self", |thread| format!("{}/task/{}", thread.process.id, thread.id)),
 ];
 
-/// Optional files that glibc, Rust's std, Go and Bash look for at each start. Their absence is not worth reporting.
-const PROBED: [&str; 4] = ["sys/fs/cgroup", "dev/log", "dev/tty", "sys/kernel/mm/transparent_hugepage/hpage_pmd_size"];
+/// Optional files that runtimes, shells and servers look for at each start. Their absence is not worth reporting.
+const PROBED: [&str; 6] = [
+    "dev/log",
+    "dev/tty",
+    "sys/devices/system/clocksource",
+    "sys/fs/cgroup",
+    "sys/fs/selinux",
+    "sys/kernel/mm/transparent_hugepage/hpage_pmd_size",
+];
 
 /// Whether a path is in `/dev`, `/proc` or `/sys`. These have only generated files, and in `/dev/shm` the files that
 /// programs create there.
