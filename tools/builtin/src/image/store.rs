@@ -14,6 +14,7 @@ use super::config::Platform;
 
 const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
 const ZSTD_MAGIC: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
+const TAR_BLOCK: u64 = 512;
 
 /// The annotation that holds the tag of an image in a layout.
 const TAG: &str = "org.opencontainers.image.ref.name";
@@ -159,6 +160,8 @@ impl Store {
         if found != expected {
             return Err(damaged(format!("expected contents with the digest {expected}, found {found}")));
         }
+        // `umoci insert` does not pad the last file to a whole block.
+        layer.set_len(layer.metadata()?.len().next_multiple_of(TAR_BLOCK))?;
         layer.rewind()?;
         Ok(layer)
     }

@@ -167,6 +167,14 @@ fn layers_add_replace_and_remove_files() {
 }
 
 #[test]
+fn a_layer_may_end_with_the_last_byte_of_a_file() {
+    let project = Project::new();
+    let unpadded = layer(&[("a", "runs")])[..512 + "runs".len()].to_vec();
+    project.image(shell("echo it $(cat a)"), &[unpadded]);
+    project.scenario("./layout", "").prints("it runs");
+}
+
+#[test]
 fn all_paths_of_a_layer_are_resolved_within_the_image() {
     let project = Project::new();
     project.write("outside/kept", "");
