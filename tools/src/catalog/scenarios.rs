@@ -1,7 +1,6 @@
 //! Finds scenario files, reads them, and validates them against their systems.
 
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -278,7 +277,8 @@ fn unusable(draft: &Draft, system: &Description) -> Vec<Diagnostic> {
     let command = |executable: &Arc<dyn DynExecutable>| {
         let problem = Diagnostic::error(executable.prepare().err()?.to_string());
         if let Some(image) = programs::image_named(executable.name()) {
-            let help = "build, pull or save the image anew; a path must begin with `.` or `/`";
+            let help =
+                "build, pull or save the image anew; a path begins with `/`, or with `.` for the working directory";
             return Some(problem.at(place_of(image)?).label("cannot run").help(help));
         }
         let help = "specify a command in PATH, or a path relative to the working directory";

@@ -30,7 +30,7 @@ fn an_imported_service_gets_its_command_unchanged_and_waits_for_the_health_check
         "db": {
             "image": "./layout",
             "command": ["exec /sleep 999"],
-            "volumes": [sleep],
+            "volumes": [sleep, { "type": "bind", "source": project.path(""), "target": "/app", "read_only": true }],
             "mem_limit": "1",
             "healthcheck": { "interval": "3m0s", "timeout": "0s" },
         },
@@ -43,7 +43,10 @@ fn an_imported_service_gets_its_command_unchanged_and_waits_for_the_health_check
         },
     });
     project.write("c.json", json!({ "services": services }).to_string());
-    assert_has(&import(&project, "c.json").0, &["#     services.db.mem_limit", "placeholder", "seeds_per_setup"]);
+    assert_has(
+        &import(&project, "c.json").0,
+        &["#     services.db.mem_limit", "placeholder", "any new file", "seeds_per_setup"],
+    );
     let log = project.dst(&format!("replay {SCENARIO} 1 --kind log")).out;
     assert_has(log.split_once("checked").expect(&log).1, &["{ip} {name} {{x}} $$"]);
 }

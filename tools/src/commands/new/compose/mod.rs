@@ -35,7 +35,7 @@ const REPORT: &str = concat!(
 
 const NO_SUITE: &str = "\
 No service names a JUnit report, so the role `client` is only a placeholder that checks no answer.
-Give it the `image` and the `command` of your tests, and the key `tests.report`.";
+Add an option such as `--junitxml=/tmp/report.xml` to the command of your tests, and import the file again.";
 
 const SWARM: &str = "Each run draws a different mix of faults. System calls fail only in the roles of `application`.";
 
@@ -80,7 +80,10 @@ pub(super) fn scenario(file: &Path) -> Result<ScenarioFile> {
     if !findings.refusals.is_empty() {
         let title =
             format!("`{}` has keys that cannot be honoured{}", file.display(), findings::list(&findings.refusals));
-        return Err(BadInput::error(title, "import a copy of the file without these keys or their services"));
+        return Err(BadInput::error(
+            title,
+            "change or remove these keys or their services, in a copy of the file if need be",
+        ));
     }
 
     let mut remarks = Vec::new();

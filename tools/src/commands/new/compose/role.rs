@@ -43,7 +43,10 @@ impl Converter<'_> {
         let mut role = self.common(CLIENT);
         let report = Path::new(self.service.working_dir.as_deref().unwrap_or_default()).join(report);
         if report.is_relative() {
-            self.findings.refuse(self.key("working_dir"), "it must be set if the path of the JUnit report is relative");
+            self.findings.refuse(
+                self.key("command"),
+                "the path of the JUnit report must be absolute, unless `working_dir` is set",
+            );
         }
         for (name, _) in self.project.services.iter().filter(|(_, it)| it.depends_on.contains_key(self.name)) {
             self.findings.refuse(format!("services.{name}.depends_on"), "the tests start after all other services");

@@ -15,6 +15,8 @@ const TIME_ZONE: [&str; 2] = ["/etc/localtime", "/etc/timezone"];
 
 const IN_MEMORY: &str = "it becomes a directory on the disk, which survives a restart";
 
+const HAS_OUTPUT: &str = "any new file here, even one from dst, can change what a seed does; mount a subdirectory";
+
 impl Converter<'_> {
     pub(super) fn files(&mut self) -> Table {
         let (project, service) = (self.project, self.service);
@@ -71,6 +73,9 @@ impl Converter<'_> {
                 let mut entry = toml! { host = (host_path(source)) };
                 if !mount.read_only {
                     entry.extend(toml! { writable = true });
+                }
+                if std::env::current_dir().is_ok_and(|here| here.starts_with(source)) {
+                    self.findings.note(key.clone(), HAS_OUTPUT);
                 }
                 if self.is_shared(mount) {
                     self.findings.note(key, "each node has its own copy, and does not see the changes of the others");
