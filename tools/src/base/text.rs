@@ -52,6 +52,24 @@ pub(crate) fn with_subcommand(replay_line: &str, subcommand: &str) -> String {
     replay_line.replacen(" replay ", &format!(" {subcommand} "), 1)
 }
 
+/// What `dst replay --break-at` shows of a node.
+#[derive(Clone, Copy)]
+pub(crate) enum Look {
+    Stacks,
+    Files,
+    Shell,
+}
+
+/// Turns the command that replays a run into one that looks inside a node, just before a virtual time.
+pub(crate) fn look_inside(replay_line: &str, at_ns: u64, node: &str, look: Look) -> String {
+    let arguments = match look {
+        Look::Stacks => "",
+        Look::Files => " --copy-files files",
+        Look::Shell => " -- sh",
+    };
+    format!("{replay_line} --break-at {} --node {}{arguments}", seedbed::Stamp(at_ns), quoted(node))
+}
+
 /// The flags that switch planted bugs on, each with a space before it.
 pub(crate) fn planted_flags(planted: &[String]) -> String {
     planted.iter().map(|name| format!(" --planted {}", quoted(name))).collect()

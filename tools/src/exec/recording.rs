@@ -23,6 +23,8 @@ pub(crate) struct Recording {
     pub dropped: usize,
     /// The report, including the history.
     pub report: Report,
+    /// Whether the client is the test suite of an application. The records then have the bytes of the messages.
+    pub has_suite: bool,
     /// The command that replays the run.
     replay: String,
 }
@@ -37,7 +39,7 @@ pub(crate) struct RecordOptions {
     pub last: Option<usize>,
     /// Receives every record, including the discarded ones.
     pub listener: Option<Listener>,
-    /// Also records the bytes of messages, and the TCP segments that only acknowledge data. A narrative needs neither.
+    /// Also records the bytes of messages, and the TCP segments that only acknowledge data.
     pub payloads: bool,
     /// Adds the run to the report as a frozen scenario.
     pub frozen: bool,
@@ -53,7 +55,8 @@ impl Recording {
         let plan = task.plan(seed).map_err(BadScenarios::from)?;
         let nodes = nodes(task.system, &plan)?;
         let RecordOptions { last, mut listener, payloads, frozen: freeze } = options;
-        let kept = Arc::new(Mutex::new(Window::new(last)));
+        let has_suite = plan.system_params().get("roles").and_then(|roles| roles.get("client")?.get("tests")).is_some();
+        let kept = Arc::new(Mutex::new(Window::new(last, has_suite)));
         let sink = kept.clone();
         let keep = move |record| {
             if let Some(listener) = &mut listener {
@@ -62,11 +65,12 @@ impl Recording {
             sink.lock().unwrap_or_else(PoisonError::into_inner).push(record);
         };
         let recorder = Recorder::new(Box::new(keep)).with_causes();
-        let recorder = if payloads { recorder.with_payloads() } else { recorder.without_acks() };
+        let recorder = if payloads || has_suite { recorder.with_payloads() } else { recorder };
+        let recorder = if payloads { recorder } else { recorder.without_acks() };
         let options = RunOptions::default().recorder(recorder).freeze(freeze).history(true);
         let report = *task::run(task, seed, options).into_report()?;
         let (records, dropped) = kept.lock().unwrap_or_else(PoisonError::into_inner).take();
-        Ok(Recording { nodes, records, dropped, report, replay: task.replay_line(seed) })
+        Ok(Recording { nodes, records, dropped, report, has_suite, replay: task.replay_line(seed) })
     }
 
     /// The command line that applies a subcommand, such as `replay`, to this run.

@@ -21,13 +21,15 @@ pub(super) struct Window {
     faults: Numbered,
     /// Earlier operations, events and lines of logs.
     reports: Numbered,
+    /// Earlier messages, if they are wanted.
+    messages: Option<Numbered>,
 }
 
 impl Window {
     /// Keeps the last `size` records, or all.
-    pub(super) fn new(size: Option<usize>) -> Window {
-        let size = size.unwrap_or(usize::MAX);
-        Window { size, count: 0, last: Numbered::new(), faults: Numbered::new(), reports: Numbered::new() }
+    pub(super) fn new(size: Option<usize>, keeps_messages: bool) -> Window {
+        let (size, messages) = (size.unwrap_or(usize::MAX), keeps_messages.then(Numbered::new));
+        Window { size, count: 0, last: Numbered::new(), faults: Numbered::new(), reports: Numbered::new(), messages }
     }
 
     pub(super) fn push(&mut self, record: Record) {
@@ -42,6 +44,10 @@ impl Window {
                 &mut self.faults
             }
             (Kind::Op | Kind::Event | Kind::Log, _) => &mut self.reports,
+            (_, Payload::Message(_)) => match &mut self.messages {
+                Some(messages) => messages,
+                None => return,
+            },
             _ => return,
         };
         earlier.push_back((index, record));
@@ -53,6 +59,7 @@ impl Window {
     /// Removes the records, and returns them with the number of the discarded ones.
     pub(super) fn take(&mut self) -> (Vec<Record>, usize) {
         let mut earlier: Vec<_> = self.faults.drain(..).chain(self.reports.drain(..)).collect();
+        earlier.extend(self.messages.take().into_iter().flatten());
         earlier.sort_by_key(|(index, _)| *index);
         let (indexes, mut records): (Vec<u64>, Vec<Record>) = earlier.into_iter().chain(self.last.drain(..)).unzip();
         let dropped = self.count as usize - records.len();
@@ -76,7 +83,7 @@ mod tests {
 
     #[test]
     fn an_early_fault_outlasts_messages_and_logs_and_stays_a_cause() {
-        let mut window = Window::new(Some(8));
+        let mut window = Window::new(Some(8), false);
         let kinds = [Kind::Send, Kind::Fault, Kind::Log, Kind::Log, Kind::Send].into_iter().chain([Kind::Recv; 8]);
         for (at_ns, kind) in (0..).zip(kinds) {
             let causes = if at_ns == 12 { vec![1, 4, 11] } else { Vec::new() };

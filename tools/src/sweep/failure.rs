@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use regex_lite::Regex;
 use seedbed::{FailureKind, Report};
 use serde::Serialize;
 
 use super::bugs::Bug;
 use super::definition::Swept;
 use crate::analysis::file_systems::FileSystems;
-use crate::base::text;
+use crate::base::text::{self, Look};
+use crate::catalog::programs;
 
 /// A distinct bug.
 #[derive(Clone, Debug, Serialize)]
@@ -90,11 +92,26 @@ impl Failure {
         if all.iter().any(is_sibling) { &self.identity } else { &self.signature }
     }
 
-    /// The commands for debugging the failure: to replay or find the smallest scenario, and to explain the run.
+    /// The commands for debugging the failure: to replay or find the smallest scenario, to explain the run, and to look
+    /// inside it.
     pub(crate) fn next_steps(&self) -> Vec<String> {
         let shrink = self.shrink();
         let explain = shrink.as_ref().map(|shrink| shrink.replacen("dst shrink ", "dst explain ", 1));
-        self.minimal.clone().or(shrink).into_iter().chain(explain).collect()
+        self.minimal.clone().or(shrink).into_iter().chain(explain).chain(self.look_inside()).collect()
+    }
+
+    /// The command that stops a run of programs at the failure, on the node with which the explanation begins, or else
+    /// on the first client that it names. A shell there can reach all servers.
+    fn look_inside(&self) -> Option<String> {
+        let at_ns = self.at_ns.filter(|_| self.system == programs::PROGRAMS && self.shrink().is_some())?;
+        let (node, look) = match &self.kind {
+            FailureKind::ProgramDeadlock { node, .. } => (node.as_str(), Look::Stacks),
+            _ => {
+                let node = Regex::new(r"^[\w-]+-\d+\b|\bclient-\d+\b").expect("it is valid");
+                (node.find(&self.explanation)?.as_str(), Look::Shell)
+            }
+        };
+        Some(text::look_inside(&self.replay, at_ns, node, look))
     }
 
     /// The command that shrinks the run. It is `None` if the run is not reproducible, has ended its process, has no

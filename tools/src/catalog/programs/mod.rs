@@ -11,11 +11,14 @@ pub(crate) use layer::*;
 
 use crate::base::exit::BadInput;
 
+/// The name of the system that runs servers and applications.
+pub(crate) const PROGRAMS: &str = "programs";
+
 /// The name of the system whose scenarios `dst test` writes.
 pub(crate) const TEST: &str = "test";
 
 /// The names of the built-in systems, whether or not this build has them.
-pub(crate) const SYSTEMS: [&str; 3] = ["programs", "maelstrom", TEST];
+pub(crate) const SYSTEMS: [&str; 3] = [PROGRAMS, "maelstrom", TEST];
 
 /// Why this build runs no programs, and what to do. `None` if it runs them.
 pub(crate) fn why_absent() -> Option<String> {

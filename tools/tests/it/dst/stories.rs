@@ -30,6 +30,11 @@ fn story(scenario: &str) -> String {
     on(scenario, "explain FILE 1 --text").expect(Exit::Passed).out
 }
 
+/// The arguments with which a report suggests to look inside its run.
+pub(super) fn suggestion(report: &str) -> &str {
+    report.lines().find_map(|line| Some(&line[line.find("--break-at ")?..])).expect(report)
+}
+
 /// The lines of a story that are marked as losses.
 fn marked(story: &str) -> Vec<&str> {
     story.lines().filter(|line| line.starts_with("x ")).collect()
@@ -199,10 +204,13 @@ fn a_story_has_the_read_that_proves_a_write_with_an_unknown_outcome() {
 fn a_lack_of_progress_has_the_lines_that_the_servers_repeat() {
     let script =
         "for n in 1 2 3; do sleep 1; echo no quorum in term $n; for m in $(seq 9); do echo tick $m; done; done";
-    let story = story(&(server("server", script) + "[system.roles.client]\nconnect.port = 80\n"));
+    let scenario = server("server", script) + "[system.roles.client]\nconnect.port = 80\n";
+    let story = story(&scenario);
     let parts = ["FAIL liveness:", "stdout: no quorum in term 3 (2 more from 1.0", "stdout: tick 9 (26 more from "];
     assert_in_order(&story, &parts);
     assert!(!story.contains("the main thread"), "{story}");
+    let stacks = on(&scenario, &format!("replay FILE 1 {}", suggestion(&story))).expect(Exit::BugFound);
+    assert_in_order(&stacks.out, &["server-0", "sleep", "FAIL"]);
 }
 
 #[test]
@@ -245,6 +253,25 @@ fn a_loss_of_power_names_the_files_and_the_missing_sync() {
         &fs::read_to_string(file).unwrap(),
         &[">Lost data<", "server-0 loses power at ", " bytes of /index: "],
     );
+}
+
+#[test]
+fn the_suggested_copy_has_the_data_that_the_power_loss_takes() {
+    let directory = tempfile::tempdir().unwrap();
+    let copy = directory.path().join("files");
+    let arguments = suggestion(&story(&power_loss())).replace(" files", &format!(" {}", copy.display()));
+    on(&power_loss(), &format!("replay FILE 1 {arguments}")).expect(Exit::BugFound);
+    let [live, left] = ["live/index", "power-loss/index"].map(|file| fs::read(copy.join(file)).unwrap());
+    assert!(live.ends_with(b"9000\n") && live != left);
+}
+
+#[test]
+fn the_suggested_shells_open_on_the_client_and_on_the_server_that_answered() {
+    let scenario = format!("{CACHE}{REDIS}count = 2\n[[fault]]\nat = '290ms'\nfor = '5ms'\ndo.kill = 'server'\n");
+    for (command, node) in [("sweep FILE --seeds 1..2", "client-"), ("explain FILE 1 --text", "server-0")] {
+        let shell = format!("replay FILE 1 {} -c hostname", suggestion(&on(&scenario, command).out));
+        assert_has(&on(&scenario, &shell).expect(Exit::BugFound).out, &[node]);
+    }
 }
 
 #[test]

@@ -4,9 +4,10 @@
 use seedbed::history::{Ended, Line};
 
 use super::facts::Facts;
+use super::groups::Group;
 use super::times::Precision;
 use super::values::clipped;
-use super::{faults, operations, threads};
+use super::{operations, threads};
 use crate::base::text;
 use crate::report::explain::exchange;
 
@@ -46,9 +47,9 @@ pub(super) fn explanation(facts: &Facts<'_>, precision: Precision) -> Vec<String
 }
 
 /// The damage, and what the timeline leaves out.
-pub(super) fn of(facts: &Facts<'_>, precision: Precision) -> Vec<String> {
+pub(super) fn of(facts: &Facts<'_>, story: &[Group], precision: Precision) -> Vec<String> {
     let mut lines = damage(facts, precision);
-    let omitted_faults = facts.faults().count().saturating_sub(faults::MAX_FAULTS);
+    let omitted_faults = facts.faults().filter(|fault| story.iter().all(|group| group[0] != fault.event)).count();
     if omitted_faults > 0 {
         let more = text::count(omitted_faults as u64, "more fault");
         lines.push(format!("This timeline omits {more}; `dst shrink` removes those that do not matter."));

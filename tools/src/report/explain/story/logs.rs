@@ -79,7 +79,7 @@ pub(super) fn unusual(facts: &Facts<'_>) -> Vec<Group> {
 }
 
 /// The line that a program has printed.
-fn line(record: &Record) -> Option<&str> {
+pub(super) fn line(record: &Record) -> Option<&str> {
     if let Payload::Output { line, .. } = &record.payload { Some(line) } else { None }
 }
 

@@ -12,15 +12,22 @@
 //! | `selection` | the order of the rules, and the room that each has |
 //! | `groups` | similar events, which share a sentence |
 //! | `faults`, `deliveries`, `operations`, `subjects`, `steps`, `logs`, `threads` | the rules |
+//! | `application`, `episodes`, `calls`, `clues` | the rules for an application, and what they work on |
+//! | `inspection` | the command that looks inside the run |
 //! | `opening` | the window and the nodes that the page shows first |
 //! | `sentences`, `values`, `times`, `headline`, `addresses` | the words |
 
 mod addresses;
+mod application;
+mod calls;
+mod clues;
 mod deliveries;
+mod episodes;
 mod facts;
 mod faults;
 mod groups;
 mod headline;
+mod inspection;
 mod logs;
 pub(super) mod opening;
 mod operations;
@@ -37,6 +44,7 @@ use seedbed::Stamp;
 use super::linearization::escaped;
 use crate::base::text;
 use crate::exec::recording::Recording;
+use application::Application;
 use facts::Facts;
 use opening::Opening;
 use sentences::Sentence;
@@ -51,7 +59,7 @@ pub(crate) struct Story {
     headline: Vec<String>,
     /// The sentences in order, each with its time.
     sentences: Vec<(String, Sentence)>,
-    /// The stacks of goroutines, the nodes behind addresses, and the requests of programs that were declined.
+    /// What follows the timeline, such as the stacks of goroutines and the nodes behind addresses.
     notes: Vec<String>,
     end: String,
     /// What the page shows first.
@@ -69,28 +77,32 @@ impl Story {
             return Story { title: format!("PASS: {of}"), end, ..Story::default() };
         };
         let failure = facts.failure;
-        let groups = selection::of(&facts);
+        let application = Application::of(&facts);
+        let application = application.as_ref();
+        let groups = selection::of(&facts, application);
         let at_ns = |event: usize| run.records[event].at_ns;
         let precision = Precision::separating(groups.iter().map(|group| at_ns(group[0])));
-        let sentences = groups.iter().map(|group| sentences::of(&facts, group, precision));
+        let sentences = groups.iter().map(|group| sentences::of(&facts, application, group, precision));
         let sentences = Vec::from_iter(sentences.map(|it| (precision.time(at_ns(it.event)), it)));
 
         let texts = sentences.iter().map(|(_, sentence)| &*sentence.text);
         let mut notes = threads::goroutines(run, facts.at);
+        notes.extend(application.iter().flat_map(|it| it.comparison(it.suspects().first().unwrap_or(&it.witness()))));
         if run.has_programs() {
-            notes.extend(addresses::legend(run, texts));
+            notes.extend(addresses::legend(run, texts, precision));
         }
         if !report.programs.declined.is_empty() {
             let declined: Vec<&str> = report.programs.declined.iter().map(String::as_str).collect();
             notes.push(format!("programs made requests that the simulator declined: {}", declined.join(", ")));
         }
         notes.extend(report.programs.hints.iter().cloned());
+        notes.extend(inspection::suggestion(&facts, application, &groups));
 
         Story {
             title: format!("FAIL {} at {}: {of}", failure.signature, Stamp(failure.at_ns)),
             explanation: headline::explanation(&facts, precision),
             opening: Some(Opening::of(&facts, &groups)),
-            headline: headline::of(&facts, precision),
+            headline: headline::of(&facts, &groups, precision),
             sentences,
             notes,
             end: format!(

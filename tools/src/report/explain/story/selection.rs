@@ -7,17 +7,26 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use seedbed::trace::Kind;
 
+use super::application::Application;
 use super::facts::Facts;
 use super::groups::Group;
 use super::{deliveries, faults, logs, operations, steps, subjects, threads};
+use crate::catalog::programs;
 
 /// Leaves room for the title, the explanation, the headline and the footer within 60 lines.
 const MAX_SENTENCES: usize = 38;
+/// An application also needs room for the comparison with a request without faults.
+const MAX_OF_APPLICATION: usize = 32;
 
 /// The events of the story, in order.
-pub(super) fn of(facts: &Facts<'_>) -> Vec<Group> {
-    let mut story = Selection { facts, groups: BTreeMap::new(), covered: BTreeSet::new() };
+pub(super) fn of(facts: &Facts<'_>, application: Option<&Application<'_>>) -> Vec<Group> {
+    let room = if application.is_some() { MAX_OF_APPLICATION } else { MAX_SENTENCES };
+    let mut story = Selection { facts, room, groups: BTreeMap::new(), covered: BTreeSet::new() };
     story.add(1, [vec![facts.at]]);
+    if let Some(application) = application {
+        story.add_application(application);
+        return story.groups.into_values().collect();
+    }
     story.add(faults::MAX_FAULTS, faults::injected(facts));
     story.add(10, faults::actions(facts));
     story.add(threads::FEW, threads::preemptions(facts));
@@ -49,16 +58,44 @@ pub(super) fn of(facts: &Facts<'_>) -> Vec<Group> {
 
 struct Selection<'f, 'a> {
     facts: &'f Facts<'a>,
+    /// The most sentences.
+    room: usize,
     groups: BTreeMap<usize, Group>,
     /// The events that a sentence describes or counts.
     covered: BTreeSet<usize>,
 }
 
 impl Selection<'_, '_> {
+    /// An application outlasts most of its faults, so the requests have priority here.
+    fn add_application(&mut self, application: &Application<'_>) {
+        let (facts, witness, suspects) = (self.facts, application.witness(), application.suspects());
+        self.add(8, application.events(witness));
+        self.add(14, suspects.iter().take(1).flat_map(|episode| application.events(episode)));
+        let suspect = suspects.first().unwrap_or(&witness);
+        self.add(2, application.sequels(suspect));
+        // A run with few faults has probably been shrunk, and needs them all.
+        let nearest = application.faults(suspect);
+        let count = if nearest.len() <= 6 { nearest.len() } else { 3 };
+        self.add(count, nearest.into_iter().take(count));
+        // Lost data and exits may matter much later, unlike a failed lookup.
+        self.add(2, faults::consequences(facts).into_iter().filter(|it| facts.run.records[it[0]].kind != Kind::Fault));
+        self.add(2, threads::preemptions(facts));
+        if !programs::is_suite_failure(&facts.failure.kind) {
+            self.add(6, logs::last(facts));
+        }
+        for episode in suspects.iter().skip(1) {
+            // A fragment of an episode would look as if calls were missing.
+            let events = application.events(episode);
+            if self.groups.len() + events.len() <= self.room {
+                self.add(events.len(), events);
+            }
+        }
+    }
+
     /// Adds the first `most` groups that the story does not have yet.
     fn add(&mut self, most: usize, groups: impl IntoIterator<Item = Group>) {
         let facts = self.facts;
-        let limit = MAX_SENTENCES.min(self.groups.len() + most);
+        let limit = self.room.min(self.groups.len() + most);
         // One sentence covers both the sending of a message and its arrival or loss, so these are identified by the
         // event of the sending. The arrival of a duplicate counts as an event of its own.
         let origin = |event: usize| {

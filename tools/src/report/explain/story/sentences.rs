@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use seedbed::history::Ended;
 use seedbed::trace::{Kind, Message, Payload, Record};
 
+use super::application::Application;
 use super::deliveries::Fate;
 use super::facts::Facts;
 use super::groups::Group;
@@ -24,8 +25,16 @@ pub(super) struct Sentence {
 }
 
 /// Describes the event of a group, and counts the similar ones.
-pub(super) fn of(facts: &Facts<'_>, group: &Group, precision: Precision) -> Sentence {
+pub(super) fn of(
+    facts: &Facts<'_>,
+    application: Option<&Application<'_>>,
+    group: &Group,
+    precision: Precision,
+) -> Sentence {
     let event = group[0];
+    if let Some((text, is_loss)) = application.and_then(|it| it.sentence(event)) {
+        return Sentence { event, text: text + &repetitions(facts, group, precision), is_loss };
+    }
     let record = &facts.run.records[event];
     let op =
         facts.cited.iter().copied().find(|&op| record.kind == Kind::Op && operations::ends(facts, op).contains(&event));
