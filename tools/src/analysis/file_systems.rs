@@ -146,15 +146,20 @@ impl Inquiry<'_> {
     ///
     /// If a run cannot be made.
     pub(crate) fn file_systems(&self, batch: &Batch) -> Result<Option<FileSystems>> {
+        if self.fails_without_loss(batch)? != Some(false) {
+            return Ok(None);
+        }
+        self.compare_models(batch)
+    }
+
+    /// Makes the reruns of a failure that is known to need lost data.
+    fn compare_models(&self, batch: &Batch) -> Result<Option<FileSystems>> {
         let trials = self.trials();
         let first = self.suspects[0];
         let own = self.tasks[first.scenario].scenario.plan(first.seed).map_err(BadScenarios::from)?.disk.model;
         let named = FileSystem::ALL.into_iter().filter(|model| ![FileSystem::Posix, own].contains(model));
         let mut found =
             FileSystems { runs: 0, seeds: 0, own: Reruns::none(own), others: named.map(Reruns::none).collect() };
-        if self.fails_without_loss(batch)? != Some(false) {
-            return Ok(None);
-        }
 
         let began = Instant::now();
         let cpu_before = cpu::used();
@@ -270,27 +275,26 @@ impl Inquiry<'_> {
     }
 }
 
-/// The file systems of the failure of one run: see [`Inquiry::file_systems`].
+/// What the data that a run has lost means for its failure.
+pub(crate) enum Loss {
+    /// The run fails in the same way if it keeps that data.
+    Irrelevant,
+    /// The failure needs the loss, and these are its reruns.
+    Needed(FileSystems),
+}
+
+/// Makes the reruns for one run. Returns `None` if it is no [`Suspect`], or if they have no result.
 ///
 /// # Errors
 ///
 /// If a run cannot be made.
-pub(crate) fn of(report: &Report, task: &Task<'_>, batch: &Batch) -> Result<Option<FileSystems>> {
-    inquire(report, task, |inquiry| inquiry.file_systems(batch))
-}
-
-/// Whether a run has lost unsynced data, but fails in the same way if it keeps that data.
-///
-/// # Errors
-///
-/// If the run cannot be made.
-pub(crate) fn is_loss_irrelevant(report: &Report, task: &Task<'_>, batch: &Batch) -> Result<bool> {
-    Ok(inquire(report, task, |inquiry| inquiry.fails_without_loss(batch))? == Some(true))
-}
-
-/// Asks a question about one run. `None` unless it is a [`Suspect`].
-fn inquire<T>(report: &Report, task: &Task<'_>, ask: impl Fn(&Inquiry<'_>) -> Result<Option<T>>) -> Result<Option<T>> {
+pub(crate) fn of(report: &Report, task: &Task<'_>, batch: &Batch) -> Result<Option<Loss>> {
     let (Some(suspect), Some(failure)) = (Suspect::of(0, report), &report.failure) else { return Ok(None) };
-    let tasks = std::slice::from_ref(task);
-    ask(&Inquiry { identity: &failure.identity, suspects: &[suspect], others: Vec::new(), tasks, budget: RUN_BUDGET })
+    let (identity, tasks) = (&failure.identity, std::slice::from_ref(task));
+    let inquiry = Inquiry { identity, suspects: &[suspect], others: Vec::new(), tasks, budget: RUN_BUDGET };
+    Ok(match inquiry.fails_without_loss(batch)? {
+        Some(true) => Some(Loss::Irrelevant),
+        Some(false) => inquiry.compare_models(batch)?.map(Loss::Needed),
+        None => None,
+    })
 }

@@ -44,9 +44,9 @@ pub(crate) fn lines(FileSystems { runs, seeds, own, others }: &FileSystems) -> V
     [format!("file systems: {}", parts.join("; "))].into_iter().chain(replay).collect()
 }
 
-/// The lines as a paragraph; empty without a result.
-pub(crate) fn paragraph(found: Option<&FileSystems>) -> String {
-    found.map_or(String::new(), |found| format!("\n{}\n", lines(found).join("\n")))
+/// The lines as a paragraph.
+pub(crate) fn paragraph(found: &FileSystems) -> String {
+    format!("\n{}\n", lines(found).join("\n"))
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use clap::{ArgGroup, Args};
 
-use crate::analysis::file_systems;
+use crate::analysis::file_systems::{self, Loss};
 use crate::base::exit::Exit;
 use crate::base::observer::OnlyProgress;
 use crate::base::output::{Destination, Kind};
@@ -124,10 +124,9 @@ fn show_run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batc
     // If the failure follows a power loss, report the file systems on which it still occurs.
     let observer = Arc::new(OnlyProgress(batch.observer.clone()));
     let batch = Batch { observer, ..batch };
-    let task = subject.task();
-    let found = file_systems::of(&run.report, &task, &batch)?;
-    if found.is_none() && file_systems::is_loss_irrelevant(&run.report, &task, &batch)? {
-        return console.print(LOSS_IS_IRRELEVANT);
+    match file_systems::of(&run.report, &subject.task(), &batch)? {
+        Some(Loss::Irrelevant) => console.print(LOSS_IS_IRRELEVANT),
+        Some(Loss::Needed(found)) => console.print(&paragraph(&found)),
+        None => Ok(()),
     }
-    console.print(&paragraph(found.as_ref()))
 }
