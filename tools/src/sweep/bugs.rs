@@ -7,8 +7,9 @@ use seedbed::{Failure, FailureKind, Report};
 use serde::{Deserialize, Serialize};
 
 use crate::analysis::file_systems::{FileSystems, Inquiry, SWEEP_BUDGET, Suspect, TRIALS};
-use crate::catalog::programs::{is_suite_failure, is_test_failure};
+use crate::catalog::programs::{PROGRAMS, is_suite_failure, is_test_failure};
 use crate::exec::batch::Batch;
+use crate::exec::recording;
 use crate::exec::subject::Subject;
 use crate::exec::worker::Run;
 use crate::exec::worker::task::Task;
@@ -22,6 +23,19 @@ pub(crate) fn bugs_of(report: &Report) -> impl Iterator<Item = &Failure> {
     let tests = report.later_failures.iter().filter(|it| is_test_failure(&it.kind) || is_suite_failure(&it.kind));
     let mut seen = BTreeSet::new();
     report.failure.iter().chain(tests).filter(move |&it| seen.insert(&it.identity)).take(MAX_BUGS_OF_RUN)
+}
+
+/// The node at which to look first in a run of programs: the one that has failed, or else the first server. A client
+/// may be the built-in one, which has no shell, so it is chosen only for a test suite.
+fn node_to_inspect(subject: &Subject<'_>, report: &Report, failure: &Failure) -> Option<String> {
+    let task = (report.system == PROGRAMS).then(|| subject.task())?;
+    if let FailureKind::ProgramDeadlock { node, .. } = &failure.kind {
+        return Some(node.clone());
+    }
+    let nodes = recording::nodes(task.system, &task.plan(report.seed).ok()?).ok()?;
+    let named = failure.explanation.split([' ', ':']).next()?;
+    let has_shell = !named.starts_with("client-") || is_suite_failure(&failure.kind);
+    nodes.iter().find(|node| has_shell && *node == named).or(nodes.first()).cloned()
 }
 
 /// A bug, and the shortest run that shows it.
@@ -102,6 +116,8 @@ pub(crate) struct Example {
     pub is_later: bool,
     /// The virtual time of the failure.
     pub at_ns: u64,
+    /// See [`node_to_inspect`].
+    pub node: Option<String>,
     /// The oracle's explanation.
     pub explanation: String,
     /// The command that replays the run.
@@ -155,6 +171,7 @@ impl Bugs {
             signature: failure.signature.clone(),
             is_later: report.failure.as_ref() != Some(failure),
             at_ns: failure.at_ns,
+            node: node_to_inspect(subject, report, failure),
             explanation: failure.explanation.clone(),
             replay: subject.replay_line(report.seed),
         };

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use regex_lite::Regex;
 use seedbed::{FailureKind, Report};
 use serde::Serialize;
 
@@ -10,7 +9,6 @@ use super::bugs::Bug;
 use super::definition::Swept;
 use crate::analysis::file_systems::FileSystems;
 use crate::base::text::{self, Look};
-use crate::catalog::programs;
 
 /// A distinct bug.
 #[derive(Clone, Debug, Serialize)]
@@ -37,6 +35,9 @@ pub(crate) struct Failure {
     /// Whether that run has an earlier failure, which is the one that `shrink` and `explain` would examine.
     #[serde(skip)]
     pub is_later: bool,
+    /// The node to look inside, if that run is one of programs.
+    #[serde(skip)]
+    pub node: Option<String>,
     /// The check's explanation.
     pub explanation: String,
     /// The command that replays that run.
@@ -68,6 +69,7 @@ impl Failure {
             signature,
             identity,
             system,
+            node: None,
             count: 1,
             scenario: report.scenario.clone(),
             seed: report.seed,
@@ -100,18 +102,10 @@ impl Failure {
         self.minimal.clone().or(shrink).into_iter().chain(explain).chain(self.look_inside()).collect()
     }
 
-    /// The command that stops a run of programs at the failure, on the node with which the explanation begins, or else
-    /// on the first client that it names. A shell there can reach all servers.
+    /// The command that looks inside a run of programs just before its failure.
     fn look_inside(&self) -> Option<String> {
-        let at_ns = self.at_ns.filter(|_| self.system == programs::PROGRAMS && self.shrink().is_some())?;
-        let (node, look) = match &self.kind {
-            FailureKind::ProgramDeadlock { node, .. } => (node.as_str(), Look::Stacks),
-            _ => {
-                let node = Regex::new(r"^[\w-]+-\d+\b|\bclient-\d+\b").expect("it is valid");
-                (node.find(&self.explanation)?.as_str(), Look::Shell)
-            }
-        };
-        Some(text::look_inside(&self.replay, at_ns, node, look))
+        let look = if self.kind.is_liveness() || self.kind.is_deadlock() { Look::Stacks } else { Look::Shell };
+        self.shrink().and(Some(text::look_inside(&self.replay, self.at_ns?, self.node.as_ref()?, look)))
     }
 
     /// The command that shrinks the run. It is `None` if the run is not reproducible, has ended its process, has no
@@ -149,6 +143,7 @@ pub(super) fn failure(system: String, identity: String, bug: Bug, repeats: bool,
         // The virtual time of a process's death is unknown.
         at_ns: (!best.kind.ends_process()).then_some(best.at_ns),
         is_later: best.is_later,
+        node: best.node,
         kind: best.kind,
         signature: best.signature,
         identity,

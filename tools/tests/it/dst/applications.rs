@@ -54,7 +54,8 @@ fn a_failed_connect_is_shown_with_the_former_owner_of_the_address() {
 fn the_suggested_shells_open() {
     for (command, node) in [("sweep FILE --seeds 1", "client-0"), ("explain FILE 0 --text", "ledger-0")] {
         let out = on(&with_lost_reply(), command).out;
-        let shell = on(&with_lost_reply(), &format!("replay FILE 0 {} -c hostname", suggestion(&out)));
-        assert_eq!(shell.expect(Exit::BugFound).out.trim(), node);
+        assert_has(suggestion(&out), &[node]);
+        // A shell that cannot start is bad input.
+        on(&with_lost_reply(), &format!("replay FILE 0 {} -c true", suggestion(&out))).expect(Exit::BugFound);
     }
 }

@@ -266,11 +266,12 @@ fn the_suggested_copy_has_the_data_that_the_power_loss_takes() {
 }
 
 #[test]
-fn the_suggested_shells_open_on_the_client_and_on_the_server_that_answered() {
+fn the_suggested_shells_open_on_a_server_if_the_client_is_built_in() {
     let scenario = format!("{CACHE}{REDIS}count = 2\n[[fault]]\nat = '290ms'\nfor = '5ms'\ndo.kill = 'server'\n");
-    for (command, node) in [("sweep FILE --seeds 1..2", "client-"), ("explain FILE 1 --text", "server-0")] {
-        let shell = format!("replay FILE 1 {} -c hostname", suggestion(&on(&scenario, command).out));
-        assert_has(&on(&scenario, &shell).expect(Exit::BugFound).out, &[node]);
+    for command in ["sweep FILE --seeds 1..2", "explain FILE 1 --text"] {
+        let shell = format!("replay FILE 1 {} -c true", suggestion(&on(&scenario, command).out));
+        assert_has(&shell, &["--node server-0 -- sh"]);
+        on(&scenario, &shell).expect(Exit::BugFound);
     }
 }
 

@@ -55,6 +55,10 @@ pub(super) fn suggestion(facts: &Facts<'_>, application: Option<&Application<'_>
             let (_, request) = exchange::during(run, op).filter(|(_, record)| is_request(record)).last()?;
             suggest("open a shell just before the last request", request.at_ns, server, Look::Shell)
         }
-        None => suggest("open a shell just before the failure", failure.at_ns, facts.node?, Look::Shell),
+        None => {
+            // The built-in client has no shell.
+            let node = facts.node.filter(|node| !facts.clients.contains(node)).unwrap_or(run.nodes.first()?);
+            suggest("open a shell just before the failure", failure.at_ns, node, Look::Shell)
+        }
     }
 }

@@ -346,6 +346,7 @@ mod tests {
         let replay = "cargo dst replay x.toml 3".to_owned();
         let (signature, explanation) = (signature.to_owned(), "stderr:\nlast words".to_owned());
         Failure {
+            node: None,
             kind: crate::exec::worker::death::HANG,
             signature,
             identity: String::new(),
