@@ -61,7 +61,7 @@ pub(crate) async fn run(command: Vec<String>, user: Rc<dyn UserStreams>) -> Resu
         if needs_input(&main, &attachment, waited < reply_time) {
             waited = Duration::ZERO;
             if let Some(input) = attachment.with_user(|user| user.read()) {
-                let is_within_line = !input.is_empty() && !input.iter().any(|byte| b"\r\n".contains(byte));
+                let is_within_line = input.last().is_some_and(|byte| !b"\r\n".contains(byte));
                 reply_time = if is_within_line { REPLY_TIME / 100 } else { REPLY_TIME };
                 attachment.provide(input);
             }
@@ -83,7 +83,8 @@ fn start(command: Vec<String>, attachment: &Rc<Attachment>) -> Result<Rc<Process
         ..inherited.ok_or("the node has not started a program; choose another node, or a later moment")?
     };
     if attachment.with_user(|user| user.terminal_size(0).is_some()) {
-        program.env.push("TERM=xterm".to_owned());
+        // Few images have a pager, and psql would lose its output to the missing one.
+        program.env.extend(["TERM=xterm", "PAGER="].map(str::to_owned));
     }
     let main = super::spawn(program).map_err(|error| error.to_string())?;
     attach(&main, attachment).expect("a new process has its standard streams");

@@ -65,7 +65,7 @@ impl Target<'_> {
             Ok(place.to_owned())
         })?;
         fs::rename(&staged, directory).with_context(|| format!("cannot create `{name}`"))?;
-        Ok(format!("copied the files of {place} to {name}/live and {name}/power-loss\n\n"))
+        Ok(format!("copied the files of {place} to `live` and `power-loss` in `{name}`\n\n"))
     }
 
     fn run_command(self, command: Vec<String>, console: &Console) -> Result<String> {
