@@ -127,7 +127,9 @@ fn run_all(text: &str, commands: impl Iterator<Item = String>) -> usize {
     // built, which `.ci/run programs_maelstrom` does, and `.ci/run programs_go` has the compiler of Go.
     let is_elsewhere =
         |command: &str| ["cd systems/adapters/", "maelstrom -", "test ./"].iter().any(|it| command.starts_with(it));
-    let is_ours = |command: &String| !command.contains(['{', '<']) && !is_elsewhere(command);
+    // The example systems are native, so they have no shell. The tests of `tools` run one.
+    let is_ours =
+        |command: &String| !command.contains(['{', '<']) && !is_elsewhere(command) && !command.ends_with("-- sh");
     let commands: Vec<String> = commands.filter(is_ours).collect();
     if commands.is_empty() {
         return 0;
