@@ -190,9 +190,6 @@ fn check_page(text: &str) -> usize {
             (kind @ ("rust" | "yaml"), body) => {
                 let file = match kind {
                     "rust" if body.contains("Program::") => "tools/examples/ticking.rs",
-                    "rust" if body.contains(r#"print("invoke""#) => {
-                        "systems/examples/apps/axum/src/bin/history-client.rs"
-                    }
                     "rust" if body.contains("Forgetful") => "sim/examples/register.rs",
                     "rust" => "tools/template/main.rs",
                     _ => "tools/template/nightly.yml",

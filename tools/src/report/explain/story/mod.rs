@@ -91,7 +91,9 @@ impl Story {
         if run.has_programs() {
             notes.extend(addresses::legend(run, texts, precision));
         }
-        if !report.programs.declined.is_empty() {
+        // They rarely explain the failure of tests that have passed before the faults.
+        let is_fault_needed = application.is_some() && facts.faults().next().is_some();
+        if !report.programs.declined.is_empty() && !is_fault_needed {
             let declined: Vec<&str> = report.programs.declined.iter().map(String::as_str).collect();
             notes.push(format!("programs made requests that the simulator declined: {}", declined.join(", ")));
         }
