@@ -50,8 +50,8 @@ fn a_fault_that_is_refused_or_hits_nothing_has_not_taken_effect() {
 #[test]
 fn a_few_futile_attempts_in_many_runs_may_be_bad_luck() {
     let rare = format!("{REFUSED}enabled.chance = 0.1\n{PAUSE}");
-    assert_has(&sweep(&rare, "--seeds 20").expect(Exit::Passed).out, &["never took effect", "1 short-sweep"]);
-    assert_has(&unmet(&rare, 100), &["`fault-1` (line 6) never took effect"]);
+    assert_has(&sweep(&rare, "--seeds 40").expect(Exit::Passed).out, &["never took effect", "1 short-sweep"]);
+    assert_has(&unmet(&rare, 150), &["`fault-1` (line 6) never took effect"]);
 }
 
 #[test]

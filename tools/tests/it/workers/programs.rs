@@ -127,7 +127,8 @@ fn a_replay_has_the_same_result_in_a_worker_as_with_a_trace_and_loses_no_output(
     assert_eq!(result(""), result("--trace"));
 
     project.write("loud.toml", &project.read("calm.toml").replace("args = []", "prints = true"));
-    assert_eq!(project.dst("replay loud.toml 0").expect(0).times_said("the client reads"), 1);
+    // The client reads in the main phase and in the final one.
+    assert_eq!(project.dst("replay loud.toml 0").expect(0).times_said("the client reads"), 2);
 }
 
 #[test]
