@@ -33,9 +33,10 @@ fn node_to_inspect(subject: &Subject<'_>, report: &Report, failure: &Failure) ->
         return Some(node.clone());
     }
     let nodes = recording::nodes(task.system, &task.plan(report.seed).ok()?).ok()?;
-    let named = failure.explanation.split([' ', ':']).next()?;
-    let has_shell = !named.starts_with("client-") || is_suite_failure(&failure.kind);
-    nodes.iter().find(|node| has_shell && *node == named).or(nodes.first()).cloned()
+    let mut words = failure.explanation.lines().next()?.split([' ', ':']);
+    let named = words.find_map(|word| nodes.iter().find(|node| *node == word));
+    let has_shell = |node: &&String| !node.starts_with("client-") || is_suite_failure(&failure.kind);
+    named.filter(has_shell).or(nodes.first()).cloned()
 }
 
 /// A bug, and the shortest run that shows it.

@@ -276,6 +276,14 @@ fn the_suggested_shells_open_on_a_server_if_the_client_is_built_in() {
 }
 
 #[test]
+fn no_shell_is_suggested_on_a_server_that_is_about_to_exit() {
+    let scenario = format!("{CACHE}{REDIS}{}", server("worker", "sleep 0.2; exit 1"));
+    for command in ["sweep FILE --seeds 1..2", "explain FILE 1 --text"] {
+        assert_has(suggestion(&on(&scenario, command).out), &["--node worker-0 --copy-files"]);
+    }
+}
+
+#[test]
 #[ignore = "needs Chromium: .ci/run browser"]
 fn the_page_opens_on_the_damage_and_the_failure_in_a_browser() {
     let mut browser = Browser::start();

@@ -58,7 +58,13 @@ pub(super) fn suggestion(facts: &Facts<'_>, application: Option<&Application<'_>
         None => {
             // The built-in client has no shell.
             let node = facts.node.filter(|node| !facts.clients.contains(node)).unwrap_or(run.nodes.first()?);
-            suggest("open a shell just before the failure", failure.at_ns, node, Look::Shell)
+            match failure.kind {
+                // A shell would end with the program.
+                FailureKind::Program { .. } => {
+                    suggest("copy the files just before the failure", failure.at_ns, node, Look::Files)
+                }
+                _ => suggest("open a shell just before the failure", failure.at_ns, node, Look::Shell),
+            }
         }
     }
 }
