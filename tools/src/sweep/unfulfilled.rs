@@ -10,7 +10,7 @@ use crate::base::text::count;
 /// The number of runs, or of futile attempts, after which an obligation is enforced.
 const ENOUGH: u64 = 20;
 
-/// The number of futile attempts, or of runs with one, that are unlikely to be bad luck.
+/// The number of runs with a futile attempt that are unlikely to be bad luck.
 const SEVERAL: u64 = 5;
 
 impl Summary {
@@ -35,10 +35,12 @@ impl Summary {
         if kind == ObligationKind::Alternative || line.is_none() {
             return is_enough && obligation.runs >= SEVERAL;
         }
+        // The attempts of one run tend to fail for one reason, so they count once.
+        let independent = attempts.min(obligation.runs);
         match self.seeds {
-            Some(_) => attempts >= SEVERAL.min(runs),
+            Some(_) => independent >= SEVERAL.min(runs),
             // The speed of the host decides the number of runs, and should not decide the verdict.
-            None => is_enough && attempts >= SEVERAL,
+            None => is_enough && independent >= SEVERAL,
         }
     }
 

@@ -51,6 +51,7 @@ fn a_fault_that_is_refused_or_hits_nothing_has_not_taken_effect() {
 fn a_few_futile_attempts_in_many_runs_may_be_bad_luck() {
     let rare = format!("{REFUSED}enabled.chance = 0.1\n{PAUSE}");
     assert_has(&sweep(&rare, "--seeds 40").expect(Exit::Passed).out, &["never took effect", "1 short-sweep"]);
+    sweep(&rare.replacen("at = '1ms'", "every = '2ms'", 1), "--seeds 40").expect(Exit::Passed);
     assert_has(&unmet(&rare, 150), &["`fault-1` (line 6) never took effect"]);
 }
 
