@@ -1,7 +1,7 @@
 #!/bin/bash
-# umoci 0.4.7 (Debian 12): a layer is a tar archive, which consists of blocks of 512 bytes. The layer that `umoci insert`
-# writes ends with the last byte of its last file, without padding or an end marker. umoci reads it back, but GNU tar
-# reports an error.
+# umoci 0.4.7 (Debian 12): a layer is a tar archive, which consists of blocks of 512 bytes. The layer that
+# `umoci insert` writes ends with the last byte of its last file, without padding or an end marker. umoci reads it back,
+# but GNU tar reports an error.
 #
 # Output seen:
 #   a file of 6 bytes gives a layer of 518 bytes
