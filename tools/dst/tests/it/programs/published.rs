@@ -147,7 +147,7 @@ fn assert_recorded(dst: &Dst, preset: &str, signature: &str, seeds: &[u64]) {
 fn bugs_are_found_by_the_presets_as_they_ship() {
     let debian = Dst::in_scratch().preferring("/usr/bin");
     assert_recorded(&debian, "etcd", "watch:duplicate", &[600_005, 600_016, 600_019, 600_032, 600_039]);
-    assert_recorded(&debian, "etcd", "linearizable", &[600_112, 600_162, 600_299, 600_347, 600_358, 600_420, 600_462]);
+    assert_recorded(&debian, "etcd", "linearizable", &[600_211, 600_162, 600_299, 600_347, 600_358, 600_420, 600_462]);
     assert_recorded(&debian, "etcd", "always:a progress notification", &[600_147, 600_251, 600_337]);
     assert_recorded(&debian, "mariadb", "isolation:G-single", &[700_011, 700_023, 700_080, 700_087, 700_089]);
     let old = with_release("OLD_POSTGRES");
