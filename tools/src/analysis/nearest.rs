@@ -109,12 +109,15 @@ fn without_a_preemption<'a>(subject: &Subject<'a>, failing: &FailingRun) -> Resu
 fn without_a_fault<'a>(subject: &Subject<'a>, failing: &FailingRun) -> Result<Vec<(u64, Side<'a>)>> {
     let mut candidates = Vec::new();
     for (index, fault) in failing.frozen.faults.iter().enumerate() {
-        let Some(exact) = fault.exact.filter(|exact| exact.ns <= failing.failure.at_ns) else { continue };
+        let at_ns = failing.report.main_begins_ns + fault.at.expect("freezing gives each fault a time").nanos();
+        if at_ns > failing.failure.at_ns {
+            continue;
+        }
         let mut file = failing.frozen.clone();
         file.faults.remove(index);
         // The report and the frozen run list the faults in the same order.
         let line = failing.report.faults.get(index).map_or("", |line| line.trim());
-        candidates.push((exact.ns, edited(subject, failing.report.seed, &file, &format!("the fault {line}"))?));
+        candidates.push((at_ns, edited(subject, failing.report.seed, &file, &format!("the fault {line}"))?));
     }
     Ok(candidates)
 }

@@ -117,17 +117,16 @@ impl<O: Op> Drop for Call<O> {
 /// Returns the index of the operation; `None` on a crashed node.
 fn begin(kind: &'static str, hash: u64, op: Rc<dyn AnyOp>) -> Option<usize> {
     let text = world::format_if_shown(Kind::Op, &op).unwrap_or_default();
-    let (index, observation, listeners) = world::with(|world| {
-        let observation = world.next_observation(None)?;
-        let node = observation.moment.node;
+    let (index, moment, listeners) = world::with(|world| {
+        let moment = world.next_observation(None)?;
+        let node = moment.node;
         world.kernel.hash(Tag::Invoke, u64::from(node.0), hash);
         world.record_with(node, Kind::Op, |_| (format!("invoke {text}"), Payload::Invocation { kind }));
-        Some((world.history.begin(node, kind, world.kernel.now, op.clone()), observation, world.listeners.ops.clone()))
+        Some((world.history.begin(node, kind, world.kernel.now, op.clone()), moment, world.listeners.ops.clone()))
     })?;
     for listener in listeners.iter() {
-        listener(&observation.moment, kind);
+        listener(&moment, kind);
     }
-    observation.fire_if_due();
     Some(index)
 }
 

@@ -143,11 +143,9 @@ pub struct Moment {
     pub group: GroupId,
     /// The incarnation of the node.
     pub incarnation: u32,
-    /// The number of the current poll, and the index of the observation within that poll, from 1; 0 between polls.
+    /// Whether it is inside a poll, at or after an event or an invocation of that poll.
     #[doc(hidden)]
-    pub poll: u64,
-    #[doc(hidden)]
-    pub observation: u32,
+    pub is_in_poll: bool,
 }
 
 /// A type-erased event.

@@ -20,7 +20,6 @@ pub enum Scope {
 
 pub(crate) type Listener<T> = Rc<dyn Fn(&Moment, &T) -> Result<(), Violation>>;
 type OpListener = Rc<dyn Fn(&Moment, &'static str)>;
-type ExactFaultListener = Rc<dyn Fn(&Moment)>;
 
 /// A listener, and the invariant or selector that it belongs to.
 pub struct Subscription<T: ?Sized = dyn AnyEvent> {
@@ -56,8 +55,6 @@ pub struct Listeners {
     pub notes: Rc<Vec<(TypeId, Subscription<dyn Any>)>>,
     /// Called with the kind of each invoked operation.
     pub ops: Rc<Vec<OpListener>>,
-    /// Called at the coordinates of a frozen fault that fires in the middle of a poll.
-    pub exact_fault: Option<ExactFaultListener>,
     /// The occurrences to announce, and their listener.
     pub watch: Watch,
     pub occurrences: Option<OccurrenceListener>,

@@ -115,7 +115,7 @@ impl World {
             match step {
                 Step::Poll { future, spins } => {
                     profile::set_time(self.kernel.now);
-                    self.faults.observations = 0;
+                    self.faults.has_observed = false;
                     if self.kernel.digest.events() >= self.window.ends {
                         self.next_window();
                     }

@@ -1,4 +1,4 @@
-//! Observations in the world: an event gets its coordinates, enters digest and trace, and reaches its listeners.
+//! Observations in the world: an event enters the digest and the trace, and reaches its listeners.
 
 use std::any::{Any, TypeId};
 use std::fmt::Debug;
@@ -10,23 +10,6 @@ use crate::observation::event::{AnyEvent, EVENTS, Event, EventKind, Moment};
 use crate::observation::listeners::{Listener, Scope, Subscription};
 use crate::trace::digest::{Tag, hash_bytes};
 use crate::trace::{self, Data, Kind, Payload};
-
-/// A point inside a poll at which a fault can fire: an event, or the invocation of an operation.
-pub(crate) struct Observation {
-    pub moment: Moment,
-    has_fault: bool,
-}
-
-impl Observation {
-    /// Applies the frozen fault with these coordinates, if there is one. The world must be released.
-    pub(crate) fn fire_if_due(self) {
-        if self.has_fault
-            && let Some(exact_fault) = with(|world| world.listeners.exact_fault.clone())
-        {
-            exact_fault(&self.moment);
-        }
-    }
-}
 
 /// An event as a record needs it.
 struct Shown {
@@ -43,23 +26,22 @@ impl Shown {
 }
 
 impl World {
-    /// Counts an observation of the running node, about `group` or its home group. A crashed node observes nothing.
+    /// The moment of an event or an invocation of the running node, about `group` or its home group. A crashed node
+    /// observes nothing.
     #[inline]
-    pub(crate) fn next_observation(&mut self, group: Option<GroupId>) -> Option<Observation> {
+    pub(crate) fn next_observation(&mut self, group: Option<GroupId>) -> Option<Moment> {
         let node = self.kernel.here();
         if !self.kernel.current.alive {
             return None;
         }
-        self.faults.observations += 1;
+        self.faults.has_observed = true;
         if let Some(group) = group {
             self.node(node).join(group);
         }
-        let moment = self.moment(node, group);
-        Some(Observation { moment, has_fault: self.faults.next_exact == Some((moment.poll, moment.observation)) })
+        Some(self.moment(node, group))
     }
 
-    /// The current time and place on a node. Its coordinates (poll, observation) let a frozen fault fire at the same
-    /// point again.
+    /// The current time and place on a node.
     #[inline]
     pub(crate) fn moment(&self, node: NodeId, group: Option<GroupId>) -> Moment {
         Moment {
@@ -67,8 +49,7 @@ impl World {
             node,
             group: group.unwrap_or_else(|| self.nodes[node.index()].home()),
             incarnation: self.kernel.incarnation(node),
-            poll: self.kernel.polls,
-            observation: if self.kernel.current.node == NodeId::HOST { 0 } else { self.faults.observations },
+            is_in_poll: self.kernel.current.node != NodeId::HOST && self.faults.has_observed,
         }
     }
 
@@ -180,34 +161,32 @@ pub(crate) fn note(group: Option<GroupId>, note: &dyn Any) {
 pub(crate) fn observe(kind: &'static EventKind, group: Option<GroupId>, event: &dyn AnyEvent) {
     let (hash, shown) = (event.hashed(), Shown::of(event));
     let observed = try_with(|world| {
-        let observation = world.next_observation(group)?;
-        world.record_event(kind, &observation.moment, hash, shown);
-        Some((observation, world.listeners.of(kind)))
+        let moment = world.next_observation(group)?;
+        world.record_event(kind, &moment, hash, shown);
+        Some((moment, world.listeners.of(kind)))
     });
-    let Some((observation, subscriptions)) = observed.flatten() else { return };
+    let Some((moment, subscriptions)) = observed.flatten() else { return };
     if let Some(subscriptions) = subscriptions {
         // The world is released, since listeners may resolve selectors and apply faults.
         for to in subscriptions.iter() {
-            call(to, "events", &observation.moment, event);
+            call(to, "events", &moment, event);
         }
     }
-    observation.fire_if_due();
 }
 
 /// As [`observe`], for an event without a type.
 pub(crate) fn observe_named(name: &str, event: &dyn AnyEvent) {
     let (hash, shown) = (event.hashed(), Shown::of(event));
     let observed = try_with(|world| {
-        let observation = world.next_observation(None)?;
+        let moment = world.next_observation(None)?;
         *world.probes.named_events.entry(name.to_owned()).or_default() += 1;
-        world.record_counted(name, hash_bytes(name.as_bytes()), &observation.moment, hash, shown);
-        Some((observation, world.listeners.named.clone()))
+        world.record_counted(name, hash_bytes(name.as_bytes()), &moment, hash, shown);
+        Some((moment, world.listeners.named.clone()))
     });
-    let Some((observation, listeners)) = observed.flatten() else { return };
+    let Some((moment, listeners)) = observed.flatten() else { return };
     for (_, to) in listeners.iter().filter(|(of, _)| *of == name) {
-        call(to, "events", &observation.moment, event);
+        call(to, "events", &moment, event);
     }
-    observation.fire_if_due();
 }
 
 /// Reports an event of the simulator about `node`: a boot or a crash.

@@ -215,10 +215,8 @@ pub struct Faults {
     pub injected: u32,
     /// The system call whose entry is being announced.
     pub call: Option<EnteredCall>,
-    /// The coordinates (poll, observation) of the next frozen fault that fires in the middle of a poll.
-    pub next_exact: Option<(u64, u32)>,
-    /// The number of observations in the current poll, which is the second of those coordinates.
-    observations: u32,
+    /// Whether the current poll has had an event or an invocation.
+    has_observed: bool,
 }
 
 /// The reasons other than a failure for which the kernel halts, and returns to the program that drives the world.

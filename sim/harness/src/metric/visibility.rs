@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     fn moment(node: u16, at_ns: u64) -> Moment {
-        Moment { at_ns, node: NodeId(node), group: GroupId(0), incarnation: 1, poll: 0, observation: 0 }
+        Moment { at_ns, node: NodeId(node), group: GroupId(0), incarnation: 1, is_in_poll: false }
     }
 
     /// Which of these operations are not visible.

@@ -104,6 +104,8 @@ pub struct Report {
     /// The time of the first power loss that affected unsynced data, in virtual nanoseconds. A crash state counts if it
     /// failed. If this is `None`, no failure of the run is caused by data that a file system lost.
     pub first_loss_ns: Option<u64>,
+    /// The virtual time at which the main phase began, in nanoseconds, or 0 if the run ended before it.
+    pub main_begins_ns: u64,
     /// Why faults were skipped or never fired. There is one line for each `[[fault]]` to which this happened, and one
     /// for each action that was started and never succeeded.
     pub skipped_faults: Vec<String>,
@@ -277,6 +279,7 @@ impl Judged<'_> {
             draws: run.plan.draws.clone(),
             settings: run.plan.names_of_settings(),
             faults,
+            main_begins_ns: injector.main_begins(),
             first_loss_ns: world::with(|world| world.disks.first_loss_ns),
             skipped_faults: injector.skipped().into_iter().chain(failed_actions(&obligations)).collect(),
             obligations,

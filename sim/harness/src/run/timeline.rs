@@ -76,11 +76,8 @@ pub fn timeline(plan: &Plan, seed: u64, begins: u64) -> Vec<Planned> {
     for rule in &rules {
         let known = &times[rule.name.as_str()];
         planned.extend(known.iter().enumerate().map(|(i, at)| one(rule, i as u64, Some(begins + at))));
-        if known.is_empty() && rule.rule.exact.is_none() {
+        if known.is_empty() {
             planned.push(one(rule, 0, None));
-        }
-        if let Some(exact) = rule.rule.exact {
-            planned.push(Planned { waits_for: Some(format!("poll {}", exact.poll)), ..one(rule, 0, Some(exact.ns)) });
         }
     }
     planned.sort_by_key(|planned| planned.at_ns.unwrap_or(u64::MAX));

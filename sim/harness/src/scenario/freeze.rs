@@ -3,13 +3,14 @@
 //! The file is written from the typed plan and includes all defaults, so a later change of a default does not change
 //! the replay.
 
+use seedbed_core::base::Time;
 use seedbed_core::fault::Fault;
 use serde::Serialize;
 use toml::{Table, Value};
 
 use super::file::{FaultEntry, ScenarioFile, WorkloadEntry};
 use super::parse::Scenario;
-use super::plan::{Every, Exact, Frozen, Plan, RunTable, WorkloadTable};
+use super::plan::{Every, Frozen, Plan, RunTable, WorkloadTable};
 
 /// An injected fault, with the nodes that it hit and a unique name.
 #[derive(Clone, Debug)]
@@ -18,9 +19,9 @@ pub(crate) struct FrozenFault {
     pub name: String,
     /// The fault, with its resolved targets.
     pub fault: Fault<Vec<String>>,
-    /// The time at which the fault fired.
-    pub exact: Exact,
-    /// The trigger that finds its moment within that nanosecond, if an occurrence has triggered it.
+    /// The time at which the fault fired, from the beginning of the main phase.
+    pub at: Time,
+    /// The trigger that finds its moment within that nanosecond, if it fired inside a poll or a delivery.
     pub when: Option<Table>,
     /// The duration, if the fault had one.
     pub lasts: Option<Every>,
@@ -65,7 +66,7 @@ fn fault_entry(fault: &FrozenFault) -> FaultEntry {
     let when = fault.when.clone().map(|when| when.try_into().expect("the injector has written a valid trigger"));
     FaultEntry {
         name: Some(fault.name.clone()),
-        exact: Some(fault.exact),
+        at: Some(fault.at),
         when,
         lasts: fault.lasts,
         ..FaultEntry::new(table(&fault.fault))

@@ -422,9 +422,6 @@ pub struct FaultRule {
     /// Whether a sweep may pass although the fault has never taken effect.
     #[serde(default)]
     pub optional: bool,
-    /// (Unstable) The exact moment at which the fault fires. It is allowed only in frozen files.
-    #[serde(default)]
-    pub exact: Option<Exact>,
 }
 
 impl FaultRule {
@@ -547,18 +544,6 @@ pub struct Weighted {
     pub weight: u64,
     /// The fault or nemesis.
     pub what: What,
-}
-
-/// The exact moment at which a fault was injected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct Exact {
-    /// Virtual nanoseconds since the run began.
-    pub ns: u64,
-    /// The number of the poll in progress or, between polls, the number of earlier polls.
-    pub poll: u64,
-    /// The index of the observation within that poll, starting at 1. It is 0 between polls.
-    pub observation: u32,
 }
 
 /// `[frozen]`: identifies the run that a frozen file repeats.

@@ -30,8 +30,6 @@ pub(super) struct Suppressed {
     pub system: bool,
     /// Some names of faults are unknown.
     pub names: bool,
-    /// The file may be frozen.
-    pub frozen: bool,
 }
 
 impl Suppressed {
@@ -75,9 +73,8 @@ impl Suppressed {
         match keys {
             ["run"] | ["run", "main"] => self.main = true,
             ["system", ..] => self.system = true,
-            ["frozen", ..] => self.frozen = true,
             ["fault"] | ["fault", _, "name"] => self.names = true,
-            ["fault", _, "at" | "every" | "when" | "after" | "exact"] => _ = self.triggers.insert(entry),
+            ["fault", _, "at" | "every" | "when" | "after"] => _ = self.triggers.insert(entry),
             _ => {}
         }
     }

@@ -1,6 +1,7 @@
-//! A frozen run is the same run: it has the faults that happened, at their exact moments, and no rules.
+//! A frozen run is the same run: it has the faults that happened, at their exact moments.
 
 use super::toy::{run, scenario};
+use seedbed::scenario::ScenarioFile;
 use seedbed::{Report, RunOptions, Scenario};
 
 /// Every kind of fault and of trigger, drawn and not, inside of polls and between them.
@@ -258,17 +259,8 @@ fn so_has_one_with_planted_bugs_and_failpoints() {
     }
 }
 
-/// The faults of a report without the rules' names, and when they struck, in nanoseconds.
-fn injections(report: &Report) -> Vec<(u64, String)> {
-    let parse = |line: &String| {
-        let (at, rest) = line.split_once("s ").unwrap();
-        ((at.parse::<f64>().unwrap() * 1e9).round() as u64, without_bridge(rest.split_once(": ").unwrap().1))
-    };
-    report.faults.iter().map(parse).collect()
-}
-
 #[test]
-fn in_an_edited_file_each_fault_fires_at_its_time() {
+fn in_an_edited_file_each_fault_fires_at_its_time_or_at_its_next_match() {
     let scenario = scenario("", "", RULES);
     let (mut exactly, mut late) = (0, 0);
     for seed in seeds::sample(1, 8) {
@@ -283,18 +275,41 @@ fn in_an_edited_file_each_fault_fires_at_its_time() {
             let replay = run(&edited, 4711, RunOptions::default());
             // What was crashed twice may be down already, so a crash that is left may find nobody to hit.
             assert_eq!(replay.failure, None, "{seed} without {without}");
-            assert_eq!(replay.faults.len() + replay.skipped_faults.len(), tables.len() - 2, "{seed} without {without}");
-            let mut original = injections(&report);
-            original.remove(without - 1);
-            for (at, what) in injections(&replay) {
-                let (exact, after) = ((at, what.clone()), (at - 1, what));
-                exactly += u64::from(original.contains(&exact));
-                late += u64::from(!original.contains(&exact) && original.contains(&after));
-                assert!(original.contains(&exact) || original.contains(&after), "{seed} without {without}: {exact:?}");
+            let plan = edited.plan(0).unwrap();
+            for rule in &plan.faults {
+                let name = rule.name.as_ref().unwrap().get_ref();
+                let is_skipped = replay.skipped_faults.iter().any(|line| line.starts_with(&format!("{name} ")));
+                let has_fired = fired_rules(&replay).any(|fired| fired == *name);
+                // A fault that is skipped at one match waits for the next.
+                assert!(
+                    has_fired != is_skipped || has_fired && rule.when.is_some(),
+                    "{seed} without {without}: {name}"
+                );
+            }
+            for line in &replay.faults {
+                let (at, rest) = line.split_once("s ").unwrap();
+                let at = (at.parse::<f64>().unwrap() * 1e9).round() as u64 - replay.main_begins_ns;
+                let name = rest.split_once(": ").unwrap().0;
+                let rule = plan.faults.iter().find(|rule| rule.name.as_ref().unwrap().get_ref() == name).unwrap();
+                let planned = rule.at.as_ref().unwrap().get_ref().nanos();
+                exactly += u64::from(at == planned);
+                late += u64::from(at > planned);
+                assert!(at == planned || at > planned && rule.when.is_some(), "{seed} without {without}: {line}");
             }
         }
     }
     assert!(exactly > 0 && late > 0, "{exactly} {late}");
+}
+
+#[test]
+fn a_fault_that_another_has_triggered_outlives_its_removal() {
+    let rules = "[[fault]]\nwhen = { op = 'put', nth = 3 }\ndo.crash_restart = 'server-0'\n\
+                 [[fault]]\nwhen.event = 'sim.crashed'\ndo.crash_restart = 'server-1'";
+    let report = replayed(&scenario("", "", rules), &[], 1);
+    let mut file = ScenarioFile::read("frozen.toml", report.frozen.as_ref().unwrap()).unwrap();
+    file.faults.remove(0);
+    let replay = run(&file.to_scenario("edited.toml").unwrap(), 1, RunOptions::default());
+    assert_eq!((report.faults.len(), replay.faults.len()), (2, 1));
 }
 
 #[test]

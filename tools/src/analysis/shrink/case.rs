@@ -4,7 +4,7 @@ use seedbed::fs::DiskConfig;
 use seedbed::net::LinkConfig;
 use seedbed::scenario::{Expect, FaultEntry, Replay, RunTable, ScenarioFile, WorkloadEntry};
 use seedbed::system::Suggested;
-use seedbed::{FailureKind, Phase, Time};
+use seedbed::{FailureKind, Phase};
 use toml::{Table, Value};
 
 use super::observations::Observations;
@@ -199,14 +199,11 @@ impl Case {
     }
 }
 
-/// Turns a frozen fault into an ordinary one, whose trigger replaces its exact moment. A fault that has a `when` keeps
-/// it, and gets the time from which it waits.
+/// Prepares a frozen fault for shrinking. An event is counted from the beginning of the main phase, instead of from a
+/// time, because its number survives more changes to the run.
 fn thaw(fault: &mut FaultEntry, observations: &Observations) {
-    if let Some(exact) = fault.exact.take() {
-        match observations.observed(exact.ns, exact.observation.into()) {
-            Some(when) => fault.when = Some(when),
-            None => fault.at = Some(Time::from_nanos(exact.ns.saturating_sub(observations.main_ns))),
-        }
+    if let Some(when) = fault.at.zip(fault.when.as_ref()).and_then(|(at, when)| observations.observed(at, when)) {
+        (fault.at, fault.when) = (None, Some(when));
     }
     fault.name = None;
     unwrap_singletons(&mut fault.what);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, anyhow};
+use seedbed::Time;
 use seedbed::scenario::When;
 
 use crate::exec::worker::line::{Subject, TraceLine};
@@ -23,7 +24,6 @@ struct Observed {
     at_ns: u64,
     node: String,
     kind: Kind,
-    /// It is empty for an operation that no trigger can name.
     name: String,
     /// The number of this occurrence in the main phase, from 1.
     nth: u64,
@@ -59,9 +59,7 @@ impl Observations {
                     }
                     Subject::Event(name) => (Kind::Event, name),
                     Subject::Invocation(kind) if ops.contains(&kind) => (Kind::Operation, kind),
-                    // No trigger can name it, but it counts among the observations of its poll.
-                    Subject::Invocation(_) => (Kind::Operation, String::new()),
-                    Subject::Task { .. } | Subject::Syscall | Subject::Other => continue,
+                    Subject::Invocation(_) | Subject::Task { .. } | Subject::Syscall | Subject::Other => continue,
                 };
                 if in_main {
                     let nth = counts.entry((kind, name.clone())).or_insert(0);
@@ -74,15 +72,20 @@ impl Observations {
         Ok(observations)
     }
 
-    /// Returns the trigger for an observation of the poll at `at_ns`. The observations of a poll count from 1. The
-    /// result is `None` for 0, which stands for the moment between two polls, and if no trigger can name the
-    /// observation.
-    pub(crate) fn observed(&self, at_ns: u64, observation: u64) -> Option<When> {
-        let index = usize::try_from(observation).ok()?.checked_sub(1)?;
-        // The simulator's own events are observed between two steps.
-        let in_step = |observed: &&Observed| observed.at_ns == at_ns && !observed.name.starts_with("sim.");
-        let found = self.observed.iter().filter(in_step).nth(index)?;
-        (!found.name.is_empty()).then(|| found.trigger())
+    /// Returns a trigger that needs no time, for the observation at which a frozen fault with these keys fires. The
+    /// result is `None` if `when` waits for something else, such as a message.
+    pub(crate) fn observed(&self, at: Time, when: &When) -> Option<When> {
+        let node = when.node.as_ref()?.to_string();
+        let is_match = |observed: &&Observed| {
+            let name = match observed.kind {
+                Kind::Event => &when.event,
+                Kind::Operation => &when.op,
+            };
+            observed.at_ns == self.main_ns + at.nanos()
+                && observed.node == node
+                && name.as_ref() == Some(&observed.name)
+        };
+        self.observed.iter().filter(is_match).nth(when.nth.unwrap_or(1) as usize - 1).map(Observed::trigger)
     }
 
     /// Returns up to `most` triggers: one for the last observation of each name until `at_ns`, latest first. Each comes
@@ -95,7 +98,7 @@ impl Observations {
             if found.len() == most {
                 break;
             }
-            if !observed.name.is_empty() && !observed.name.starts_with("sim.") && !names.contains(&&observed.name) {
+            if !observed.name.starts_with("sim.") && !names.contains(&&observed.name) {
                 names.push(&observed.name);
                 found.push((observed.trigger(), at_ns - observed.at_ns));
             }

@@ -135,7 +135,7 @@ fn a_frozen_run_is_the_same_with_or_without_its_breakpoints() {
         let original =
             replay(when, fault, &format!("--json --freeze {}", frozen.display())).expect(Exit::Passed).last();
         let again = dst(&format!("replay {} --json", frozen.display())).expect(Exit::Passed).last();
-        assert!(fs::read_to_string(&frozen).unwrap().contains("exact = "), "{when}");
+        assert!(fs::read_to_string(&frozen).unwrap().contains("\nat = "), "{when}");
         assert!(original["world"].is_string() && original["world"] == again["world"], "{when}");
     }
 }

@@ -6,7 +6,6 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use seedbed_core::api::event::Moment;
 use seedbed_core::base::NodeId;
 use seedbed_core::base::collections::Map;
 use seedbed_core::fault::Fault;
@@ -16,7 +15,7 @@ use seedbed_core::world;
 use super::ending::Ending;
 use super::rule::{Alternative, Rule};
 use super::targets::Matched;
-use crate::scenario::plan::{Exact, FOREVER_NS};
+use crate::scenario::plan::FOREVER_NS;
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Due {
@@ -63,8 +62,8 @@ pub(super) struct InjectedFault {
     pub fault: Fault<Vec<NodeId>>,
     /// The description of the fault.
     pub text: String,
-    pub exact: Exact,
-    /// The trigger that finds the occurrence at which it fired.
+    pub at_ns: u64,
+    /// The trigger that finds the match at which it fired.
     pub when: Option<toml::Table>,
     pub lasts: Option<u64>,
 }
@@ -80,18 +79,18 @@ pub(super) struct State {
     /// The faults and nemeses that wait for their `until`.
     pub endings: Vec<Ending>,
     pub injected: Vec<InjectedFault>,
-    /// Triggers that matched while a fault was being applied; they fire afterwards.
-    pub waiting: Vec<(usize, Moment)>,
+    /// The rules that matched while a fault was being applied, each with the node and the narrowed trigger of its
+    /// match. They fire afterwards.
+    pub waiting: Vec<(usize, NodeId, toml::Table)>,
     pub applying: bool,
     /// The nemesis whose step is being applied.
     pub stepping: Option<u32>,
     /// Whether a rule is firing at an occurrence, which is in the middle of a poll or of a delivery.
     pub is_at_occurrence: bool,
     pub in_main: bool,
-    /// When the main phase ends.
+    /// When the main phase begins and ends.
+    pub main_begins: u64,
     pub main_ends: u64,
-    /// Exact faults that fire inside a poll, with their rules, earliest last.
-    pub exact_faults: Vec<(Exact, usize)>,
 }
 
 impl Active {
@@ -147,11 +146,6 @@ impl State {
     pub(super) fn pop_due(&mut self, now: u64) -> Option<Due> {
         let Reverse((at, _)) = self.agenda.peek()?;
         if *at <= now { self.agenda.pop().map(|Reverse((_, due))| due) } else { None }
-    }
-
-    pub(super) fn await_exact_fault(&mut self) {
-        let next = self.exact_faults.last().map(|(exact, _)| (exact.poll, exact.observation));
-        world::with(|world| world.faults.next_exact = next);
     }
 
     /// The index of the rule with this name.

@@ -111,7 +111,7 @@ impl State {
         if active.ends.is_none_or(|ends| at < ends) {
             active.ends = Some(at);
             let injected = &mut self.injected[active.injected];
-            injected.lasts = Some(at - injected.exact.ns);
+            injected.lasts = Some(at - injected.at_ns);
             self.push(at, Due::Undo { id });
         }
     }

@@ -1,6 +1,5 @@
 //! From a due rule to an applied fault, and to its undoing.
 
-use seedbed_core::api::event::Moment;
 use seedbed_core::base::{NodeId, Stamp};
 use seedbed_core::fault::nemesis::{NemesisRun, Step};
 use seedbed_core::fault::{self, Fault, Nemesis, SystemHooks};
@@ -13,7 +12,7 @@ use super::ending::Subject;
 use super::rule::Alternative;
 use super::targets::{Involved, Matched};
 use super::{Injector, budget, targets};
-use crate::scenario::plan::{Exact, FOREVER_NS, What};
+use crate::scenario::plan::{FOREVER_NS, What};
 use crate::scenario::target::Targets;
 use crate::system::{OPERATOR, RoleMain, faults, of_role};
 
@@ -22,10 +21,8 @@ use crate::system::{OPERATOR, RoleMain, faults, of_role};
 pub(super) enum Point<'a> {
     /// Before everything else of its nanosecond.
     BetweenSteps,
-    /// At an event or an invocation, inside a poll.
-    Observation(&'a Moment),
-    /// At the occurrence that this `when` finds from the current nanosecond on.
-    Occurrence(&'a toml::Table),
+    /// At the match that this `when` finds from the current nanosecond on.
+    Match(&'a toml::Table),
 }
 
 /// The origin of a fault.
@@ -171,14 +168,10 @@ impl Injector {
             return;
         }
         let text = world::with(|world| fault::describe(world, &fault));
-        let (id, exact, before) = world::with(|world| {
+        let (id, at_ns, before) = world::with(|world| {
             world.faults.injected += 1;
-            let (poll, observation) = match point {
-                Point::Observation(moment) => (moment.poll, moment.observation),
-                Point::BetweenSteps | Point::Occurrence(_) => (world.kernel.polls, 0),
-            };
             let before = fault.evidence().map_or(0, |(count, _)| count(&world.effects));
-            (world.faults.injected, Exact { ns: world.kernel.now, poll, observation }, before)
+            (world.faults.injected, world.kernel.now, before)
         });
         {
             let mut state = self.state.borrow_mut();
@@ -197,9 +190,9 @@ impl Injector {
                 Some(node) => format!("{text} via {}", self.roster.nodes[node.index()].name),
                 None => text.clone(),
             };
-            let when = if let Point::Occurrence(when) = point { Some(when.clone()) } else { None };
-            state.injected.push(InjectedFault { name, fault: fault.clone(), text, exact, when, lasts });
-            let ends = lasts.map(|lasts| state.between_polls(exact.ns.saturating_add(lasts)));
+            let when = if let Point::Match(when) = point { Some(when.clone()) } else { None };
+            state.injected.push(InjectedFault { name, fault: fault.clone(), text, at_ns, when, lasts });
+            let ends = lasts.map(|lasts| state.between_polls(at_ns.saturating_add(lasts)));
             if !fault.is_momentary() {
                 let injected = state.injected.len() - 1;
                 state.active.insert(id, Active { of, fault: fault.clone(), firing, injected, before, ends });

@@ -86,9 +86,14 @@ impl Injector {
         self.state.borrow().rules.iter().flat_map(|rule| &rule.matchers).flat_map(Matcher::types_met).collect()
     }
 
+    /// The time at which the main phase began, or 0 if it has not.
+    pub(crate) fn main_begins(&self) -> u64 {
+        self.state.borrow().main_begins
+    }
+
     /// The kind and the time of each injected fault.
     pub(crate) fn injections(&self) -> Vec<(&'static str, u64)> {
-        self.state.borrow().injected.iter().map(|injected| (injected.fault.name(), injected.exact.ns)).collect()
+        self.state.borrow().injected.iter().map(|injected| (injected.fault.name(), injected.at_ns)).collect()
     }
 
     /// The times at which the faults of a rule were active.
@@ -99,9 +104,9 @@ impl Injector {
             .iter()
             .filter(|injected| self.original(&injected.name) == rule && !injected.fault.is_momentary());
         let end = |injected: &InjectedFault| {
-            injected.exact.ns.saturating_add(injected.lasts.unwrap_or(u64::MAX)).min(state.main_ends)
+            injected.at_ns.saturating_add(injected.lasts.unwrap_or(u64::MAX)).min(state.main_ends)
         };
-        lasting.map(|injected| injected.exact.ns..end(injected)).collect()
+        lasting.map(|injected| injected.at_ns..end(injected)).collect()
     }
 
     pub(crate) fn frozen_faults(&self) -> Vec<FrozenFault> {
@@ -118,7 +123,7 @@ impl Injector {
             // In a frozen file the names are unique already.
             name: if self.frozen.get() { injected.name.clone() } else { format!("{}-{}", injected.name, i + 1) },
             fault: with_defaults(injected.fault.clone().map(|nodes| nodes.into_iter().map(name_of).collect())),
-            exact: injected.exact,
+            at: Time::from_nanos(injected.at_ns - state.main_begins),
             when: injected.when.clone(),
             lasts: injected.lasts.map(Every::from_nanos),
         });
@@ -128,7 +133,7 @@ impl Injector {
     /// One line for each fault that happened.
     pub(crate) fn lines(&self) -> Vec<String> {
         let state = self.state.borrow();
-        let line = |InjectedFault { name, fault, text, exact, lasts, .. }: &InjectedFault| {
+        let line = |InjectedFault { name, fault, text, at_ns, lasts, .. }: &InjectedFault| {
             let lasts = match *lasts {
                 Some(FOREVER_NS) => " forever".to_owned(),
                 Some(lasts) => format!(" for {}", readable(lasts)),
@@ -142,7 +147,7 @@ impl Injector {
                 }
                 _ => text.clone(),
             };
-            format!("{} {name}: {text}{lasts}", Stamp(exact.ns))
+            format!("{} {name}: {text}{lasts}", Stamp(*at_ns))
         };
         state.injected.iter().map(line).collect()
     }

@@ -5,7 +5,8 @@
 //! applied). A fault that an event triggers fires at that `observe!`, inside the poll. So does one that an occurrence
 //! triggers, such as a message or a system call.
 //!
-//! Each resolved fault is recorded with its exact moment. That list replays the run without the rules.
+//! Each resolved fault is recorded with its time and, if it fired inside a poll, with its trigger narrowed to that very
+//! match. These are ordinary rules again, and replay the run without the original ones.
 
 mod agenda;
 mod budget;
@@ -133,6 +134,7 @@ impl Injector {
         let now = world::now();
         let mut state = self.state.borrow_mut();
         state.in_main = true;
+        state.main_begins = now;
         state.main_ends = now.saturating_add(main);
         for index in 0..state.rules.len() {
             let rule = &mut state.rules[index];
@@ -140,10 +142,6 @@ impl Injector {
                 rule.begin_waiting(now);
             } else if let Some(after) = rule.first() {
                 state.schedule(now.saturating_add(after), index, None);
-            } else if let Some(exact) = rule.rule.exact {
-                // Exact faults are scheduled only now, so a fault at the last nanosecond of setup follows setup. A
-                // fault inside a poll fires within its nanosecond, or falls back to the next.
-                state.schedule(exact.ns.saturating_add(u64::from(exact.observation > 0)), index, None);
             }
         }
     }
@@ -153,7 +151,6 @@ impl Injector {
         let mut state = self.state.borrow_mut();
         state.in_main = false;
         state.main_ends = state.main_ends.min(world::now());
-        world::with(|world| world.faults.next_exact = None);
         world::stop_watching_messages();
     }
 
@@ -166,7 +163,6 @@ impl Injector {
             state.agenda.retain(|due| matches!(due.0.1, Due::Restart { .. }));
             state.firings.clear();
             state.endings.clear();
-            state.exact_faults.clear();
             state.active.iter().filter(|(_, active)| !active.is_permanent()).map(|(id, _)| *id).collect()
         };
         if ids.len() < self.state.borrow().active.len() {
@@ -269,7 +265,7 @@ impl Injector {
                 Due::Step { firing } => self.step(firing, Point::BetweenSteps),
                 Due::Over { firing } => self.end(firing),
                 Due::Fire { rule, about, .. } => {
-                    if self.is_unfired(rule) && self.is_due(rule) {
+                    if self.is_due(rule) {
                         self.fire(rule, Point::BetweenSteps, about);
                     }
                     self.again(rule, now);

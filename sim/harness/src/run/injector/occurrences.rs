@@ -1,9 +1,5 @@
 //! The triggers that wait for [occurrences](seedbed_core::observation::occurrence): messages, replies, system calls and
 //! functions.
-//!
-//! Occurrences are not counted unless a rule waits for them, so a frozen file cannot locate one by its number within a
-//! poll, as it does with an event. Instead the frozen rule keeps its trigger, narrowed to the very occurrence: from
-//! this nanosecond on, the n-th message of this type from this node to that one.
 
 use std::rc::Rc;
 
@@ -108,8 +104,8 @@ impl Injector {
             if delay > 0 {
                 self.state.borrow_mut().schedule_triggered(now + delay, index, Matched { node, peer });
             } else {
-                let narrowed = self.state.borrow().rules[index].narrowed_to(occurrence, found);
-                self.fire(index, Point::Occurrence(&narrowed), Some(Matched { node, peer }));
+                let narrowed = self.state.borrow().rules[index].narrowed_to(Some(occurrence), found);
+                self.fire(index, Point::Match(&narrowed), Some(Matched { node, peer }));
             }
             self.state.borrow_mut().is_at_occurrence = false;
         }
@@ -140,27 +136,28 @@ impl Rule {
         }
         let wrong_field = if when.fields.is_empty() { None } else { wrong_field_of(occurrence, &when.fields) };
         if wrong_field.is_none() {
-            let (at, matches) = &mut matcher.recent;
-            if std::mem::replace(at, now) != now {
-                matches.clear();
-            }
-            matches.push(found);
+            matcher.note(found, now);
         }
         Some(Candidate { found, wrong_field })
     }
 
-    /// The trigger that finds the latest match again, if it is armed at the beginning of this nanosecond.
-    fn narrowed_to(&self, occurrence: Occurrence<'_>, found: Match) -> Table {
+    /// The trigger that finds the latest match again, if it is armed at the beginning of this nanosecond: for
+    /// example, the n-th message of this type from this node to that one. An event or an invocation is no `occurrence`.
+    pub(super) fn narrowed_to(&self, occurrence: Option<Occurrence<'_>>, found: Match) -> Table {
         let when = self.trigger(Edge::When);
         let mut narrowed = Table::try_from(When { nth: None, node: None, peer: None, group: None, ..when.clone() })
             .expect("what was read from TOML can be written as TOML");
+        if occurrence.is_none() {
+            // Events are counted whatever their fields, so that the shrinker can count them in a trace.
+            narrowed.remove("where");
+        }
         let name = found.message_type.map(MessageType::name);
         if let (Some(name), Some(awaited)) = (&name, when.awaited().next()) {
             narrowed.insert(awaited.key().to_owned(), regex_lite::escape(name).into());
         }
         narrowed.insert("node".to_owned(), found.node.name().into());
         narrowed.extend(found.peer.map(|peer| ("peer".to_owned(), peer.name().into())));
-        if let Occurrence::FirstCall { name: function, .. } = occurrence {
+        if let Some(Occurrence::FirstCall { name: function, .. }) = occurrence {
             // The other matches of this nanosecond were calls of other functions.
             narrowed.insert("function".to_owned(), function.into());
             return narrowed;
@@ -181,6 +178,15 @@ impl Rule {
 }
 
 impl Matcher {
+    /// Adds a match to those of the current nanosecond.
+    pub(super) fn note(&mut self, found: Match, now: u64) {
+        let (at, matches) = &mut self.recent;
+        if std::mem::replace(at, now) != now {
+            matches.clear();
+        }
+        matches.push(found);
+    }
+
     pub(super) fn types_met(&self) -> impl Iterator<Item = MessageType> {
         self.types.keys().copied()
     }

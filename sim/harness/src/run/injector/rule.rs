@@ -67,7 +67,7 @@ pub(crate) struct Rule {
     pub skipped: BTreeMap<String, u64>,
     /// The faults that each alternative has attempted, by its index.
     pub(super) attempts: BTreeMap<usize, Attempts>,
-    /// The virtual time before which `when` cannot match: that of `at` or `exact`, or the start of the main phase.
+    /// The virtual time before which `when` cannot match: that of `at`, or the start of the main phase.
     pub(super) armed_from: u64,
     /// The state of `when`. With `every`, each type of message has its own.
     armings: Map<Option<MessageType>, Arming>,
@@ -157,7 +157,7 @@ impl Rule {
     /// Starts the main phase, for a rule with `when`.
     pub(super) fn begin_waiting(&mut self, now: u64) {
         let at = self.rule.at.as_ref().map_or(0, |at| at.get_ref().nanos());
-        self.armed_from = self.rule.exact.map_or(now.saturating_add(at), |exact| exact.ns);
+        self.armed_from = now.saturating_add(at);
     }
 
     /// Arms `when`, because the fault that `after` names has ended.

@@ -1,6 +1,5 @@
-//! The triggers of rules: events, operations, other faults, and the exact moments of a frozen file.
+//! The triggers of rules: events, operations and other faults.
 
-use std::cmp::Reverse;
 use std::rc::Rc;
 
 use seedbed_core::api::event::{EVENTS, EventKind, Moment, Scope};
@@ -17,7 +16,6 @@ use super::fire::Point;
 use super::miss::Condition;
 use super::targets::{Involved, Matched};
 use crate::scenario::Targets;
-use crate::scenario::plan::Exact;
 use crate::scenario::when::{Edge, When};
 
 /// Where something has happened that a trigger waits for.
@@ -39,7 +37,7 @@ pub(super) struct Candidate {
 }
 
 impl Injector {
-    /// Subscribes the triggers, and the exact faults that fire inside a poll.
+    /// Subscribes the triggers that wait for events and operations.
     pub(super) fn listen(self: &Rc<Self>) {
         let mut state = self.state.borrow_mut();
         let mut ops: Vec<(usize, Edge, String)> = Vec::new();
@@ -68,37 +66,25 @@ impl Injector {
             });
             world::with(|world| Rc::make_mut(&mut world.listeners.ops).push(listener));
         }
-        let exact = state.rules.iter().enumerate().filter_map(|(i, rule)| Some((rule.rule.exact?, i)));
-        let mut exact: Vec<(Exact, usize)> = exact.filter(|(exact, _)| exact.observation > 0).collect();
-        if !exact.is_empty() {
-            // Earliest last; the faults of one moment in file order.
-            exact.sort_by_key(|(exact, i)| Reverse((exact.poll, exact.observation, *i)));
-            state.exact_faults = exact;
-            state.await_exact_fault();
-            let injector = Rc::downgrade(self);
-            let listener = Rc::new(move |moment: &Moment| {
-                if let Some(injector) = injector.upgrade() {
-                    injector.fire_exact(moment);
-                }
-            });
-            world::with(|world| world.listeners.exact_fault = Some(listener));
-        }
     }
 
     /// Handles an event or an operation that a trigger waits for.
     fn observed(&self, index: usize, edge: Edge, moment: &Moment, event: Option<(Option<&EventKind>, &dyn AnyEvent)>) {
+        let found = Match { node: moment.node, group: Some(moment.group), peer: None, message_type: None };
         let wrong_field = {
-            let state = self.state.borrow();
+            let mut state = self.state.borrow_mut();
             if !state.is_listening(index, edge) {
                 return;
             }
-            let wanted = &state.rules[index].trigger(edge).fields;
-            event.filter(|_| !wanted.is_empty()).and_then(|(kind, event)| {
+            let rule = &mut state.rules[index];
+            let wanted = &rule.trigger(edge).fields;
+            let wrong_field = event.filter(|_| !wanted.is_empty()).and_then(|(kind, event)| {
                 let fields = event.fields();
                 wrong_field(wanted, |name| Some((fields.get(name)?.clone(), kind.is_some_and(|it| it.has_node(name)))))
-            })
+            });
+            rule.matchers[edge as usize].note(found, moment.at_ns);
+            wrong_field
         };
-        let found = Match { node: moment.node, group: Some(moment.group), peer: None, message_type: None };
         if !self.is_triggered(index, edge, &Candidate { found, wrong_field }, moment.at_ns) {
             return;
         }
@@ -107,14 +93,18 @@ impl Injector {
             let delay = state.rules[index].rule.delay.nanos();
             // Outside of a poll the fault goes through the agenda, which gives all faults of this nanosecond the same
             // order as in a frozen run. The crash that a fault at an occurrence causes has no place in its poll either.
-            if delay > 0 || moment.observation == 0 || state.is_at_occurrence {
+            if delay > 0 || !moment.is_in_poll || state.is_at_occurrence {
                 return state.schedule_triggered(
                     moment.at_ns + delay,
                     index,
                     Matched { node: moment.node, peer: None },
                 );
             }
-            state.waiting.push((index, *moment));
+            // An event that a fault causes, such as `sim.crashed`, has the moment of that fault. With the same trigger,
+            // each of the two faults can be removed from a frozen run without the other.
+            let of_cause = state.injected.last().filter(|_| state.applying).and_then(|cause| cause.when.clone());
+            let narrowed = of_cause.unwrap_or_else(|| state.rules[index].narrowed_to(None, found));
+            state.waiting.push((index, moment.node, narrowed));
             if state.applying {
                 return;
             }
@@ -178,42 +168,14 @@ impl Injector {
         is_time
     }
 
-    /// Fires the exact faults of this observation. If its time differs, the file or the code has changed, and the fault
-    /// fires at its recorded time instead: see [`Injector::is_unfired`].
-    fn fire_exact(&self, moment: &Moment) {
-        let is_due = |exact: &Exact| (exact.poll, exact.observation) == (moment.poll, moment.observation);
-        loop {
-            let due = self.state.borrow_mut().exact_faults.pop_if(|(exact, _)| is_due(exact));
-            let Some((exact, rule)) = due else { return self.state.borrow_mut().await_exact_fault() };
-            if exact.ns == moment.at_ns {
-                self.fire(rule, Point::Observation(moment), None);
-            }
-        }
-    }
-
-    /// Called when the time of a rule has come. False for an exact fault that has already fired at its observation.
-    pub(super) fn is_unfired(&self, index: usize) -> bool {
-        let mut state = self.state.borrow_mut();
-        let rule = &state.rules[index];
-        if rule.rule.exact.is_none() {
-            return true;
-        }
-        if rule.tried > 0 {
-            return false;
-        }
-        state.exact_faults.retain(|(_, rule)| *rule != index);
-        state.await_exact_fault();
-        true
-    }
-
     pub(super) fn fire_waiting(&self) {
         loop {
             let next = {
                 let mut state = self.state.borrow_mut();
                 if state.applying || state.waiting.is_empty() { None } else { Some(state.waiting.remove(0)) }
             };
-            let Some((rule, moment)) = next else { return };
-            self.fire(rule, Point::Observation(&moment), Some(Matched { node: moment.node, peer: None }));
+            let Some((rule, node, narrowed)) = next else { return };
+            self.fire(rule, Point::Match(&narrowed), Some(Matched { node, peer: None }));
         }
     }
 }

@@ -14,7 +14,7 @@ use toml::{Table, Value};
 
 use super::error::{Diagnostic, ScenarioError};
 use super::parse::Scenario;
-use super::plan::{Every, Exact, Expect, Frozen, Replay};
+use super::plan::{Every, Expect, Frozen, Replay};
 use super::source::Source;
 use super::target::Targets;
 use super::when::When;
@@ -167,8 +167,6 @@ pub struct FaultEntry {
     pub name: Option<String>,
     /// `enabled`: a boolean or a draw.
     pub enabled: Option<Value>,
-    /// `exact`.
-    pub exact: Option<Exact>,
     /// `at`.
     pub at: Option<Time>,
     /// `every`.
@@ -195,7 +193,6 @@ impl FaultEntry {
             comment: None,
             name: None,
             enabled: None,
-            exact: None,
             at: None,
             every: None,
             when: None,

@@ -135,7 +135,6 @@ impl Display for FaultEntry {
         writeln!(f, "[[fault]]")?;
         write_optional(f, "name", self.name.as_ref())?;
         write_optional(f, "enabled", self.enabled.as_ref())?;
-        write_optional(f, "exact", self.exact)?;
         write_optional(f, "at", self.at.map(time))?;
         write_optional(f, "every", self.every.map(duration))?;
         write_optional(f, "when", self.when.as_ref())?;

@@ -254,7 +254,9 @@ impl Rules<'_> {
         let is_generated = rule.name.as_ref().is_some_and(|name| name.get_ref().starts_with(swarm::PREFIX));
         let drawn =
             drawn || self.plan.swarm.is_some() && (is_generated || key_at(self.tree, &["run", "main"]).is_none());
-        let main = if drawn || self.suppressed.main { Time::from_nanos(u64::MAX) } else { self.plan.run.main };
+        // The main phase of a frozen run can be shortened without removing its later faults.
+        let is_unbounded = drawn || self.suppressed.main || self.plan.frozen.is_some();
+        let main = if is_unbounded { Time::from_nanos(u64::MAX) } else { self.plan.run.main };
         let never = |time: Time| format!("{time} is not before the end of the main phase, which lasts {main}");
         if let Some(at) = &rule.at {
             let time = Time::from_nanos(at.get_ref().nanos().saturating_add(rule.delay.nanos()));
@@ -280,7 +282,7 @@ impl Rules<'_> {
                 let help = "remove the fault, or set `enabled = false`";
                 self.report("`times` is zero", span, "expected at least 1", help);
             }
-            Some(_) if rule.exact.is_some() || rule.at.is_some() && rule.when.is_none() => {
+            Some(_) if rule.at.is_some() && rule.when.is_none() => {
                 let help = "use `every` for a fault that repeats";
                 self.report("`times` with a fault that happens once", span, "not allowed with `at`", help);
             }

@@ -11,12 +11,7 @@ use crate::scenario::when::{Awaited, Edge, PATH, When};
 impl Rules<'_> {
     pub(super) fn trigger(&mut self, index: usize, rule: &FaultRule) {
         // `when` can stand alone, or follow any one of these.
-        let keys = [
-            ("at", rule.at.is_some()),
-            ("every", rule.every.is_some()),
-            ("after", rule.after.is_some()),
-            ("exact", rule.exact.is_some()),
-        ];
+        let keys = [("at", rule.at.is_some()), ("every", rule.every.is_some()), ("after", rule.after.is_some())];
         let given: Vec<&str> = keys.iter().filter(|(_, given)| *given).map(|(key, _)| *key).collect();
         let place = index.to_string();
         match given[..] {
@@ -34,12 +29,6 @@ impl Rules<'_> {
                 let title = format!("the fault has two triggers, `{first}` and `{second}`");
                 self.report(title, span, "expected only one", "write a [[fault]] for each");
             }
-        }
-        // A frozen file that has lost its table has `exact` in every fault, so only the first is reported.
-        let is_first_exact = self.plan.faults.iter().position(|rule| rule.exact.is_some()) == Some(index);
-        if is_first_exact && self.plan.frozen.is_none() && !self.suppressed.frozen {
-            let help = "use `at` instead; `exact` needs the [frozen] table that `dst replay --freeze` writes";
-            self.report("`exact` outside of a frozen file", self.span_in_fault(index, "exact"), "not a trigger", help);
         }
         for (edge, when, span) in rule.triggers() {
             self.when(rule, edge, when, span);

@@ -84,7 +84,6 @@ fn everything_is_said_at_once() {
 #[test]
 fn an_error_is_reported_once() {
     let fault = |lines: &str| format!("{HEADER}[[fault]]\n{lines}\n");
-    let exact = "exact = { ns = 1, poll = 1, observation = 0 }\ndo = { crash = \"server-0\" }";
     for (text, title) in [
         (format!("{HEADER}[run]\nmain = 30\n[[fault]]\nat = \"20s\"\ndo = {{ crash = \"server\" }}\n"), "expected a duration such"),
         (format!("{HEADER}[run]\nmian = \"30s\"\n[[fault]]\nat = \"20s\"\ndo = {{ crash = \"server\" }}\n"), "unknown key `mian`"),
@@ -120,8 +119,6 @@ fn an_error_is_reported_once() {
         (format!("{HEADER}[network]\nlatency = {{ uniform = [\"1ms\", 2] }}\n"), "expected a duration such"),
         (format!("{HEADER}[[workload]]\nnme = \"mixed\"\n"), "unknown key `nme`"),
         (format!("{HEADER}[[workload]]\nname = \"mixed\"\nargs = {{ kys = 1 }}\n"), "unknown key `kys`"),
-        (format!("{HEADER}[frozen]\nsed = 1\nworld = \"0\"\n[[fault]]\nname = \"x\"\nexact = {{ ns = 1, poll = 1, observation = 0 }}\ndo = {{ crash = \"server-0\" }}\n"), "unknown key `sed`"),
-        (fault(&format!("{exact}\n[[fault]]\n{exact}")), "`exact` outside of a frozen file"),
     ] {
         let titles = titles(&text);
         assert!(titles.len() == 1 && titles[0].starts_with(title), "{titles:#?}\n{text}");

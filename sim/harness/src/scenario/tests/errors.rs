@@ -210,7 +210,6 @@ fn triggers() {
             "a name twice",
             "name = \"a\"\nat = \"1s\"\ndo = { crash = \"primary\" }\n[[fault]]\nname = \"a\"\nat = \"1s\"\ndo = { crash = \"primary\" }",
         ),
-        ("an exact time", "exact = { ns = 1, poll = 2, observation = 0 }\ndo = { crash = \"primary\" }"),
     ]);
     insta::assert_snapshot!(said);
 }

@@ -5,7 +5,7 @@ use seedbed_core::fault::{Fault, InFlight};
 
 use super::{FULL, HEADER, description, nodes, scenario};
 use crate::scenario::freeze::FrozenFault;
-use crate::scenario::plan::{Action, Exact, Frozen, What};
+use crate::scenario::plan::{Action, Frozen, What};
 use crate::scenario::{check, freeze};
 
 fn frozen() -> Frozen {
@@ -62,7 +62,7 @@ fn faults() -> Vec<FrozenFault> {
     let each = all.into_iter().enumerate().map(|(i, fault)| FrozenFault {
         name: format!("{}-{}", fault.name(), i + 1),
         fault,
-        exact: Exact { ns: 1_000 + i as u64, poll: 77, observation: i as u32 % 2 },
+        at: Time::from_nanos(1_000 + i as u64),
         when: None,
         lasts: (i % 3 != 0).then(|| crate::scenario::Every::from_nanos(123)),
     });
@@ -98,7 +98,7 @@ fn a_frozen_file_is_the_same_plan_with_any_seed() {
             assert_eq!(replayed.faults.len(), faults.len());
             for (rule, fault) in replayed.faults.iter().zip(faults) {
                 assert_eq!(rule.name.as_ref().unwrap().get_ref(), &fault.name);
-                assert_eq!(rule.exact, Some(fault.exact));
+                assert_eq!(rule.at.as_ref().map(|at| *at.get_ref()), Some(fault.at));
                 assert_eq!(rule.lasts, fault.lasts);
                 let named = |targets: &crate::scenario::Targets| targets.0.iter().map(ToString::to_string).collect();
                 let Action::Always(What::Fault(read)) = rule.what.get_ref().clone() else { panic!("{rule:?}") };
