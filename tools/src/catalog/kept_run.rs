@@ -20,7 +20,8 @@ use crate::catalog::inputs;
 pub(crate) fn text(scenario: &Scenario, system: &dyn DynSystem, planted: &[String], report: &Report) -> String {
     let origin = text::toml_comment(&format!("Kept from {}.", scenario.path()));
     let tables = without_table(&without_table(scenario.source(), "replay"), "inputs");
-    let replay = Replay { seed: report.seed, planted: planted.to_vec(), digest: Some(report.digest.clone()) };
+    let replay =
+        Replay { seed: report.seed, planted: planted.to_vec(), frozen: None, digest: Some(report.digest.clone()) };
     let text = format!("{origin}\n{}\n\n{replay}", tables.trim());
     // The only input of a native system is its build, which the entry is meant to outlive.
     if report.has_programs() { inputs::append(&text, system, report) } else { text }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use seedbed::Scenario;
 use seedbed::host::DynExecutable;
-use seedbed::scenario::{Diagnostic, Draft, Frozen, Replay, ScenarioError, suggest};
+use seedbed::scenario::{Diagnostic, Draft, Replay, ScenarioError, suggest};
 use seedbed::system::Description;
 use twox_hash::XxHash3_128;
 
@@ -54,8 +54,6 @@ pub(crate) struct Loaded<'a> {
     pub scenario: Scenario,
     /// The system under test.
     pub entry: &'a Entry<'a>,
-    /// The `[frozen]` table; `None` for an ordinary scenario.
-    pub frozen: Option<Frozen>,
     /// The `[replay]` table.
     pub replay: Option<Replay>,
     /// The table `[inputs]`.
@@ -80,7 +78,7 @@ impl Loaded<'_> {
     /// the command line has no seed and the file is not a frozen run. Its planted bugs apply only if `planted` is
     /// empty.
     pub(crate) fn named_run(&self, seed: Option<u64>, planted: &[String]) -> (Option<u64>, Vec<String>) {
-        let table_applies = seed.is_none() && self.frozen.is_none();
+        let table_applies = seed.is_none() && self.frozen().is_none();
         match &self.replay {
             Some(replay) if table_applies => {
                 let planted = if planted.is_empty() { replay.planted.clone() } else { planted.to_vec() };
@@ -88,6 +86,11 @@ impl Loaded<'_> {
             }
             _ => (seed, planted.to_vec()),
         }
+    }
+
+    /// The `[replay]` table, if the file is a frozen run.
+    pub(crate) fn frozen(&self) -> Option<&Replay> {
+        self.replay.as_ref().filter(|replay| replay.frozen.is_some())
     }
 
     /// The `[replay]` table, if the file is a [corpus entry](crate::catalog::kept_run).
@@ -104,7 +107,7 @@ impl Loaded<'_> {
 
     /// The seed of the only run that a sweep makes of a frozen run or corpus entry.
     pub(crate) fn only_seed(&self) -> Option<u64> {
-        self.frozen.as_ref().map(|frozen| frozen.seed).or(self.kept_run().map(|kept| kept.seed))
+        self.frozen().or(self.kept_run()).map(|replay| replay.seed)
     }
 
     /// Identifies the version of the scenario: XXH3-128 of its text, with its bases and included files, in hexadecimal.
@@ -237,15 +240,7 @@ fn load_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Result<Loaded<'a
         (Some(entry), Some(scenario)) if !findings.has_errors() => {
             let plan = scenario.plan(0)?;
             let expect = seedbed::scenario::Expect { sweep: plan.expect_sweep(), ..plan.expect };
-            Ok(Loaded {
-                scenario,
-                entry,
-                frozen: plan.frozen,
-                replay: plan.replay,
-                inputs: plan.inputs,
-                expect,
-                warnings: findings,
-            })
+            Ok(Loaded { scenario, entry, replay: plan.replay, inputs: plan.inputs, expect, warnings: findings })
         }
         _ => Err(findings),
     }

@@ -40,7 +40,7 @@ fn load<'a>(args: &RunArgs, registry: &'a Registry<'_>) -> Result<(Subject<'a>, 
     let path = file_to_load(&args.scenario)?;
     let shown = text::quoted(&path.display().to_string());
     let loaded = scenarios::load_one(&path, registry).map_err(BadScenarios::from)?;
-    if let Some(frozen) = &loaded.frozen {
+    if let Some(frozen) = loaded.frozen() {
         reject_seed_and_planted(args, &format!("`{shown}` is a frozen run"))?;
         let seed = frozen.seed;
         let planted = frozen.planted.clone();
@@ -119,15 +119,15 @@ pub(crate) fn record(
 ///
 /// If the world digest of `report` differs from the bundle's.
 pub(crate) fn check_bundle(subject: &Subject<'_>, args: &RunArgs, report: &Report) -> Result<()> {
-    let Some(frozen) = &subject.loaded.frozen else { return Ok(()) };
+    let Some(replay) = subject.loaded.frozen() else { return Ok(()) };
     let is_bundle = args.scenario.is_dir();
     let has_other_programs = args.build.is_current && report.has_programs();
-    if !is_bundle || has_other_programs || frozen.world == report.world {
+    if !is_bundle || has_other_programs || replay.frozen.as_ref() == Some(&report.world) {
         return Ok(());
     }
     let title = format!("the bundle `{}` no longer reproduces its recorded run", args.scenario.display());
-    let again = text::replay_line(&frozen.scenario, frozen.seed, &frozen.planted);
+    let again = subject.replay_line(replay.seed);
     let why = inputs::difference(&subject.loaded.inputs, subject.loaded.entry.system, report);
     let why = why.as_deref().unwrap_or("the bundle was edited, or its run depends on this host");
-    Err(BadInput::error(title, format!("{why}; check whether the seed still fails: {again}")))
+    Err(BadInput::error(title, format!("{why}; check whether its run still fails: {again}")))
 }

@@ -19,10 +19,7 @@ pub(crate) fn header(loaded: &Loaded<'_>, seed: u64, planted: &[String]) -> Stri
         text += &row("", loaded.scenario.description());
     }
     text += &row("system", loaded.scenario.system());
-    text += &row("seed", &seed.to_string());
-    if let Some(frozen) = &loaded.frozen {
-        text += &row("frozen", &format!("from {}", frozen.scenario));
-    }
+    text += &row("seed", &if loaded.frozen().is_some() { format!("{seed}, frozen") } else { seed.to_string() });
     if !planted.is_empty() {
         text += &row("planted", &planted.join(", "));
     }

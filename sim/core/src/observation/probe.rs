@@ -138,24 +138,15 @@ impl Probes {
         key.draw(u64::from(node.0), point.reached).chance(self.fires)
     }
 
-    /// Enables the named failpoints, or a random quarter. Returns the enabled names, sorted.
-    pub fn enable_failpoints(&mut self, seed: Seed, named: Option<&[String]>) -> Vec<String> {
-        let mut enabled = std::collections::BTreeSet::new();
+    /// Enables a random quarter of the failpoints. The choice of each depends only on the seed and on its name.
+    pub fn enable_failpoints(&mut self, seed: Seed) {
         for (probe, state) in PROBES.iter().zip(&mut self.failpoints) {
-            if probe.kind != ProbeKind::Failpoint {
-                continue;
-            }
-            let key = seed.key(Purpose::Failpoint, probe.name);
-            state.key = Some(key);
-            state.enabled = match named {
-                Some(names) => names.iter().any(|name| name == probe.name),
-                None => key.draw(0, 0).chance(Probability::new(FAILPOINT_ENABLED)),
-            };
-            if state.enabled {
-                enabled.insert(probe.name.to_owned());
+            if probe.kind == ProbeKind::Failpoint {
+                let key = seed.key(Purpose::Failpoint, probe.name);
+                state.key = Some(key);
+                state.enabled = key.draw(0, 0).chance(Probability::new(FAILPOINT_ENABLED));
             }
         }
-        enabled.into_iter().collect()
     }
 
     /// Undoes [`Probes::enable_failpoints`] at the heal.

@@ -121,7 +121,7 @@ impl<'a> Prepared<'a> {
         }
         if self.run.shares_setup() {
             self.injector.leave_shared_setup();
-        } else if self.run.has_snapshots() && self.run.plan.frozen.is_none() {
+        } else if self.run.has_snapshots() && self.run.plan.frozen().is_none() {
             let _passthrough = world::Passthrough::begin();
             self.setup_cpu = world::snapshot::cpu_time_of_thread().unwrap_or_default();
         }

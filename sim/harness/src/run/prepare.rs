@@ -11,7 +11,7 @@ use seedbed_core::kernel::{CpuModel, PreemptionPlan};
 use seedbed_core::observation::coverage::Coverage;
 use seedbed_core::observation::occurrence::Watch;
 use seedbed_core::trace::Recorder;
-use seedbed_core::world::{self, Config, Passthrough, World};
+use seedbed_core::world::{self, Config, Passthrough};
 
 use super::images::{Points, PowerLoss};
 use super::injector::{Injector, watch_of};
@@ -46,8 +46,6 @@ pub(super) struct Prepared<'a> {
     pub interim: Interim,
     /// Present if the run takes crash states.
     pub points: Option<Rc<Points>>,
-    /// The enabled failpoints, sorted.
-    pub failpoints: Vec<String>,
     /// See [`Measured::setup_cpu`](super::report::Measured::setup_cpu).
     pub setup_cpu: Duration,
 }
@@ -86,7 +84,7 @@ impl<'a> Run<'a> {
     ) -> Result<Self, ScenarioError> {
         let description = system.description();
         let mut plan = scenario.plan_for(system, &description, seed)?;
-        if let Some(frozen) = &plan.frozen {
+        if let Some(frozen) = plan.frozen() {
             seed = frozen.seed;
             variant.planted.extend_from_slice(&frozen.planted);
         }
@@ -165,7 +163,7 @@ impl<'a> Run<'a> {
         let instance: Rc<dyn Instance> = Rc::from(instance);
         let (nodes, client_role) = (instance.nodes(), instance.client_role());
         self.check(instance.as_ref(), &nodes)?;
-        let failpoints = world::with(|world| {
+        world::with(|world| {
             for node in &nodes {
                 let id = world.add_node(&node.name, &node.role, &node.group);
                 let is_client = Some(&node.role) == client_role.as_ref();
@@ -178,7 +176,9 @@ impl<'a> Run<'a> {
             }
             world.coverage = self.worker.coverage.then(|| Coverage::new(nodes.len()));
             world.host.code_meter.clone_from(&self.worker.code_meter);
-            self.enable_failpoints(world)
+            if plan.run.failpoints {
+                world.probes.enable_failpoints(world.seed);
+            }
         });
         // Listeners are called in this order: an invariant sees an event before a fault is triggered by it.
         instance.install_invariants();
@@ -189,15 +189,7 @@ impl<'a> Run<'a> {
         let strike = execution.restart.as_ref().map(|restart| restart.strike.clone());
         let points = self.points(instance.clone(), &nodes, injector.clone(), reseed, strike);
         let (interim, setup_cpu) = (Interim::new(), Duration::ZERO);
-        Ok(Prepared { run: self, instance, nodes, measures, injector, interim, points, failpoints, setup_cpu })
-    }
-
-    fn enable_failpoints(&self, world: &mut World) -> Vec<String> {
-        match &self.plan.frozen {
-            Some(frozen) => world.probes.enable_failpoints(world.seed, Some(&frozen.failpoints)),
-            None if self.plan.run.failpoints => world.probes.enable_failpoints(world.seed, None),
-            None => Vec::new(),
-        }
+        Ok(Prepared { run: self, instance, nodes, measures, injector, interim, points, setup_cpu })
     }
 
     /// Checks the names and arguments that this seed has drawn.

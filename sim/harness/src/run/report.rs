@@ -21,7 +21,7 @@ use super::prepare::{Prepared, Run};
 use super::{Executed, Execution};
 use crate::metric::Metrics;
 use crate::scenario::freeze::FrozenFault;
-use crate::scenario::plan::Frozen;
+use crate::scenario::plan::Replay;
 use crate::scenario::{self, Bounds};
 use crate::system::{Excuse, Excuses};
 
@@ -294,14 +294,9 @@ impl Judged<'_> {
 
     /// The run as a scenario without randomness. `faults` replace those of this execution.
     fn freeze(&self, faults: Option<&[FrozenFault]>) -> String {
-        let Ended { prepared: Prepared { run, instance, injector, failpoints, .. }, world, counters, .. } = &self.ended;
-        let frozen = Frozen {
-            seed: run.seed,
-            scenario: run.scenario.path().to_owned(),
-            planted: run.variant.planted.clone(),
-            failpoints: failpoints.clone(),
-            world: format!("{world:032x}"),
-        };
+        let Ended { prepared: Prepared { run, instance, injector, .. }, world, counters, .. } = &self.ended;
+        let frozen = Some(format!("{world:032x}"));
+        let replay = Replay { seed: run.seed, planted: run.variant.planted.clone(), frozen, digest: None };
         let mut plan = run.plan.clone().with_defaults(instance.as_ref());
         // A minimum stays only if this run failed by it: otherwise it would fail the file once a fault is removed or
         // the bug is fixed. A maximum is a guarantee of the system, and always stays.
@@ -315,7 +310,7 @@ impl Judged<'_> {
         });
         // A rate belongs to the faults that the original scenario draws.
         plan.expect.known.iter_mut().for_each(|known| known.rate = None);
-        scenario::freeze(run.scenario, &plan, &frozen, faults.unwrap_or(&injector.frozen_faults()))
+        scenario::freeze(run.scenario, &plan, &replay, faults.unwrap_or(&injector.frozen_faults()))
     }
 }
 

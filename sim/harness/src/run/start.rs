@@ -52,7 +52,7 @@ impl Run<'_> {
     /// Returns an error if the start has failed in an execution, and fails with each of the first seeds too.
     pub(super) fn check_start(&self, executed: &Executed) -> Result<(), RunError> {
         // A frozen scenario has only one seed, and records a bug.
-        if self.plan.frozen.is_some() {
+        if self.plan.frozen().is_some() {
             return Ok(());
         }
         // A run that has skipped its trial may have failed for the same reason as the trial would have.

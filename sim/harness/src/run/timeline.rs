@@ -61,7 +61,7 @@ pub fn main_begins(system: &dyn DynSystem, scenario: &Scenario, seed: u64) -> Re
 /// Returns the faults that are planned for a seed: first the timed rules in chronological order, then the first
 /// occurrence of each triggered rule. `begins` is the start of the main phase; see [`main_begins`].
 pub fn timeline(plan: &Plan, seed: u64, begins: u64) -> Vec<Planned> {
-    let seed = plan.frozen.as_ref().map_or(seed, |frozen| frozen.seed);
+    let seed = plan.frozen().map_or(seed, |frozen| frozen.seed);
     let rules = Rule::all(&plan.faults, Seed(seed));
     let main = plan.run.main.nanos();
     let mut times: Map<&str, Vec<u64>> = Map::new();

@@ -86,8 +86,11 @@ impl Composer<'_> {
         for removal in removals {
             merge::remove(&mut base, removal.get_ref()).map_err(|problem| vec![problem.at(removal.span())])?;
         }
-        // It identifies a run of the base.
-        base.remove("replay");
+        // It identifies a run of the base. A frozen run needs its seed, however, and stays frozen like an edited copy.
+        match base.get_mut("replay").and_then(|replay| replay.get_mut().as_table_mut()) {
+            Some(replay) if replay.contains_key("frozen") => replay.remove("digest"),
+            _ => base.remove("replay"),
+        };
         base.remove("inputs");
         merge::overlay(&mut base, tree, "");
         Ok(base)

@@ -10,7 +10,7 @@ use toml::{Table, Value};
 
 use super::file::{FaultEntry, ScenarioFile, WorkloadEntry};
 use super::parse::Scenario;
-use super::plan::{Every, Frozen, Plan, RunTable, WorkloadTable};
+use super::plan::{Every, Plan, Replay, RunTable, WorkloadTable};
 
 /// An injected fault, with the nodes that it hit and a unique name.
 #[derive(Clone, Debug)]
@@ -28,7 +28,7 @@ pub(crate) struct FrozenFault {
 }
 
 /// Writes a scenario that replays this run: with any seed it gives `plan`, with `faults` as its rules.
-pub(crate) fn freeze(scenario: &Scenario, plan: &Plan, frozen: &Frozen, faults: &[FrozenFault]) -> String {
+pub(crate) fn freeze(scenario: &Scenario, plan: &Plan, replay: &Replay, faults: &[FrozenFault]) -> String {
     let file = ScenarioFile {
         description: plan.description.clone(),
         system: plan.system.get_ref().clone(),
@@ -40,14 +40,14 @@ pub(crate) fn freeze(scenario: &Scenario, plan: &Plan, frozen: &Frozen, faults: 
         workloads: plan.workloads.iter().map(workload_entry).collect(),
         faults: faults.iter().map(fault_entry).collect(),
         expect: plan.expect.clone(),
-        frozen: Some(frozen.clone()),
+        replay: Some(replay.clone()),
         ..ScenarioFile::default()
     };
     format!(
         "# A frozen run of {} with seed {}. All draws are fixed, and the faults are the ones that were injected.\n\
          # Replay it: cargo dst replay <this file>\n\n{file}",
         scenario.path().escape_debug(),
-        frozen.seed,
+        replay.seed,
     )
 }
 

@@ -50,8 +50,8 @@ pub use max_down::MaxDown;
 pub use parse::Draft;
 pub(crate) use parse::Scenario;
 pub use plan::{
-    Action, CrashStatesTable, DECLARED, Every, Expect, FOREVER_NS, FaultRule, Frozen, KNOWN, Panics, Plan, Replay,
-    RunTable, Weighted, What, WorkloadTable,
+    Action, CrashStatesTable, DECLARED, Every, Expect, FOREVER_NS, FaultRule, KNOWN, Panics, Plan, Replay, RunTable,
+    Weighted, What, WorkloadTable,
 };
 pub use read::read;
 pub use schema::schema;

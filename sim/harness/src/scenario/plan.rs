@@ -60,11 +60,8 @@ pub struct Plan {
     /// Bounds on counters, which verify that the runs tested something, and expected failures.
     #[serde(default)]
     pub expect: Expect,
-    /// (Unstable) Identifies the original run. Only frozen files have this table.
-    #[serde(default)]
-    pub frozen: Option<Frozen>,
-    /// The run that a command uses if it is given this file without a seed. A sweep ignores the table unless it has a
-    /// `digest`.
+    /// The run that a command uses if it is given this file without a seed. A sweep ignores the table unless it has
+    /// `frozen` or `digest`.
     #[serde(default)]
     pub replay: Option<Replay>,
     /// (Unstable) The hash of each input of a recorded run. A replay that diverges names the first that differs.
@@ -83,6 +80,11 @@ fn default_network() -> Spanned<LinkConfig> {
 }
 
 impl Plan {
+    /// Returns the table `[replay]` if the file is a frozen run.
+    pub fn frozen(&self) -> Option<&Replay> {
+        self.replay.as_ref().filter(|replay| replay.frozen.is_some())
+    }
+
     /// The name of the system under test.
     pub(crate) fn system_name(&self) -> &str {
         self.system.get_ref().get("name").and_then(toml::Value::as_str).unwrap_or_default()
@@ -117,7 +119,8 @@ impl Plan {
         }
         // Errors of a suggested workload point to `[system]`.
         let place = self.system.span();
-        for suggested in system.suggested.iter().filter(|_| self.frozen.is_none()) {
+        let is_frozen = self.frozen().is_some();
+        for suggested in system.suggested.iter().filter(|_| !is_frozen) {
             if !self.phases.contains(&suggested.phase) {
                 self.workloads.push(WorkloadTable {
                     name: Spanned::new(place.clone(), suggested.workload.clone()),
@@ -546,24 +549,6 @@ pub struct Weighted {
     pub what: What,
 }
 
-/// `[frozen]`: identifies the run that a frozen file repeats.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct Frozen {
-    /// The seed of the original run.
-    pub seed: u64,
-    /// The path of the original scenario.
-    pub scenario: String,
-    /// The planted bugs that were enabled.
-    #[serde(default)]
-    pub planted: Vec<String>,
-    /// The failpoints that were enabled.
-    #[serde(default)]
-    pub failpoints: Vec<String>,
-    /// The world digest of the original run, in hexadecimal. A replay must match it.
-    pub world: String,
-}
-
 /// `[replay]`: one run of the scenario, usually the failing run that `dst shrink` produced.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -573,6 +558,8 @@ pub struct Replay {
     /// The planted bugs to enable.
     #[serde(default)]
     pub planted: Vec<String>,
+    /// (Unstable) The world digest of a frozen run. If it is set, the file describes only this run, whatever the seed.
+    pub frozen: Option<String>,
     /// The digest of the run. If it is set, a sweep executes only this run, and fails if the digest has changed.
     pub digest: Option<String>,
 }

@@ -53,7 +53,7 @@ impl<'a> Warnings<'a> {
     /// Lints one sample of the scenario.
     pub(super) fn lint(&mut self, plan: &Plan, description: &Description, instance: &dyn Instance) {
         // A frozen file records a run, and gets no warnings.
-        self.frozen |= plan.frozen.is_some();
+        self.frozen |= plan.frozen().is_some();
         self.suggested.extend(description.suggested.iter().map(|suggested| suggested.phase));
         let cluster = Nodes::new(plan, description, instance);
         let mut lint = Linter { warnings: self, plan, description, cluster };

@@ -46,7 +46,7 @@ impl Test {
         validate(system, &scenario).map_err(|error| error.to_string())?;
 
         // A frozen file is one run, whatever the seed.
-        let is_frozen = scenario.plan(0).is_ok_and(|plan| plan.frozen.is_some());
+        let is_frozen = scenario.plan(0).is_ok_and(|plan| plan.frozen().is_some());
         let first = *self.seeds().start();
         let seeds = if is_frozen { first..=first } else { self.seeds() };
         let Some(failed) = first_failure(seeds, &|seed| one_run(system, &scenario, seed)) else { return Ok(()) };

@@ -62,7 +62,7 @@ impl Case {
         failure: &FailureKind,
         entry: &Entry<'_>,
     ) -> Case {
-        let planted = file.frozen.take().map(|frozen| frozen.planted).unwrap_or_default();
+        let planted = file.replay.take().map(|replay| replay.planted).unwrap_or_default();
         file.description.clear();
         for fault in &mut file.faults {
             thaw(fault, observations);
@@ -172,7 +172,7 @@ impl Case {
 
     /// The table `[replay]`, with the seed and the planted bugs.
     pub(crate) fn replay(&self) -> Replay {
-        Replay { seed: self.seed, planted: self.planted.clone(), digest: None }
+        Replay { seed: self.seed, planted: self.planted.clone(), frozen: None, digest: None }
     }
 
     /// The scenario as it is run and written, without `[replay]`.

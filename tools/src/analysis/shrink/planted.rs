@@ -86,12 +86,12 @@ pub(crate) fn needed<'a>(subject: &Subject<'a>, failing: &FailingRun, batch: &Ba
 
 /// The scenario of the run. A frozen file would switch its planted bugs on by itself.
 fn without_planted(subject: &Subject<'_>, failing: &FailingRun) -> Result<Scenario> {
-    if subject.loaded.frozen.is_none() {
+    if subject.loaded.frozen().is_none() {
         return Ok(subject.loaded.scenario.clone());
     }
     let mut file = failing.frozen.clone();
-    if let Some(frozen) = &mut file.frozen {
-        frozen.planted.clear();
+    if let Some(replay) = &mut file.replay {
+        replay.planted.clear();
     }
     file.to_scenario(subject.loaded.scenario.path()).context("the frozen run is invalid")
 }

@@ -1,6 +1,7 @@
 //! Compares the replay of a frozen run or corpus entry with the original.
 
 use seedbed::Report;
+use seedbed::scenario::Replay;
 
 use super::ReplayArgs;
 use crate::base::text;
@@ -12,15 +13,17 @@ pub(super) fn note(args: &ReplayArgs, loaded: &Loaded<'_>, report: &Report) -> O
     if args.file_system.is_some() {
         return None;
     }
-    if let Some(frozen) = &loaded.frozen {
-        return (frozen.world != report.world).then(|| {
-            let (then, now, cause) = (&frozen.world, &report.world, cause(loaded, report));
+    // If a frozen run is also a corpus entry, `--refresh` keeps only its `digest` current.
+    if let Some(Replay { frozen: Some(then), digest: None, .. }) = &loaded.replay {
+        return (*then != report.world).then(|| {
+            let (now, cause) = (&report.world, cause(loaded, report));
             format!("this run differs from the frozen run: its world digest was {then}, and is now {now}; {cause}")
         });
     }
     let kept = loaded.kept_run()?;
     let digest = kept.digest.as_deref()?;
-    let is_that_run = kept.seed == report.seed && kept.planted == args.planted.names && args.reseed_at.is_none();
+    let has_its_bugs = kept.frozen.is_some() || kept.planted == args.planted.names;
+    let is_that_run = kept.seed == report.seed && has_its_bugs && args.reseed_at.is_none();
     (is_that_run && digest != report.digest).then(|| {
         let advice = match loaded.expected_digest() {
             Some(_) => {

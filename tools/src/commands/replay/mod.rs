@@ -209,7 +209,7 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
     let args = &ReplayArgs { seed: named_seed, planted: Planted { names }, ..args.clone() };
     let seed = seed(args, &loaded)?;
     check_planted(args, &loaded)?;
-    if args.keep.is_some() && loaded.frozen.is_some() {
+    if args.keep.is_some() && loaded.frozen().is_some() {
         let title = format!("--keep needs a scenario and a seed, but `{}` is a frozen run", args.scenario.display());
         return Err(BadInput::error(title, "copy the file instead; a sweep runs a frozen run exactly once"));
     }
@@ -228,7 +228,7 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
     let console = &if args.command.is_empty() { console.clone() } else { console.on_stderr() };
     inspect::run(args, &loaded, seed, console)?;
 
-    let planted = loaded.frozen.as_ref().map_or(&args.planted.names, |frozen| &frozen.planted);
+    let planted = loaded.frozen().map_or(&args.planted.names, |frozen| &frozen.planted);
     let reseed = args.reseed();
     let task = Task {
         reseed: reseed.map(|reseed| (seed, reseed)),
@@ -371,15 +371,12 @@ fn print_draws(draws: &[(String, String)], console: &Console) -> Result<()> {
 /// The seed of the run. An ordinary scenario needs one as an argument, whereas a frozen run has its own and takes none.
 fn seed(args: &ReplayArgs, loaded: &Loaded<'_>) -> Result<u64> {
     let path = text::quoted(loaded.scenario.path());
-    match (args.seed, &loaded.frozen) {
+    match (args.seed, loaded.frozen()) {
         (Some(seed), None) => Ok(seed),
         (None, Some(frozen)) => Ok(frozen.seed),
-        (Some(seed), Some(frozen)) => Err(BadInput::error(
+        (Some(_), Some(frozen)) => Err(BadInput::error(
             format!("`{path}` is a frozen run of seed {}, so it takes no seed", frozen.seed),
-            format!(
-                "omit the seed: cargo dst replay {path}; or use the original scenario: cargo dst replay {} {seed}",
-                text::quoted(&frozen.scenario)
-            ),
+            format!("omit the seed: cargo dst replay {path}; or use the original scenario"),
         )),
         (None, None) => Err(BadInput::error(
             format!("expected a seed after the scenario `{path}`, found none"),
@@ -389,7 +386,7 @@ fn seed(args: &ReplayArgs, loaded: &Loaded<'_>) -> Result<u64> {
 }
 
 fn check_planted(args: &ReplayArgs, loaded: &Loaded<'_>) -> Result<()> {
-    if loaded.frozen.is_some() && !args.planted.names.is_empty() {
+    if loaded.frozen().is_some() && !args.planted.names.is_empty() {
         let help = "the file's `planted` key lists the enabled bugs; to enable others, freeze a new run";
         return Err(BadInput::error("a frozen run takes no --planted", help));
     }

@@ -49,7 +49,7 @@ impl<'a> Task<'a> {
     pub(crate) fn replay_line(&self, seed: u64) -> String {
         let is_this_run = |replay: Replay| replay.seed == seed && replay.planted == self.planted;
         let plan = self.scenario.plan(seed);
-        if plan.is_ok_and(|plan| plan.frozen.is_some() || plan.replay.is_some_and(is_this_run)) {
+        if plan.is_ok_and(|plan| plan.frozen().is_some() || plan.replay.is_some_and(is_this_run)) {
             format!("{} replay {}", text::dst(), text::quoted(self.scenario.path()))
         } else {
             text::replay_line(self.scenario.path(), seed, &self.planted)

@@ -51,6 +51,7 @@ pub(super) fn named<'a>(
     warn(ordinary.clone(), observer);
     for Loaded { scenario, replay, .. } in ordinary {
         if let Some(replay) = replay
+            && replay.frozen.is_none()
             && planted.is_empty()
             && !replay.planted.is_empty()
         {
@@ -158,7 +159,7 @@ pub(super) fn executables(subjects: &[Subject<'_>], observer: &dyn Observer) -> 
 /// the requested bugs that its system has.
 fn load<'a>(paths: &[PathBuf], request: &Request, registry: &'a Registry<'_>) -> Result<Vec<Subject<'a>>> {
     let subject = |loaded: Loaded<'a>| {
-        let planted = if let Some(frozen) = &loaded.frozen {
+        let planted = if let Some(frozen) = loaded.frozen() {
             frozen.planted.clone()
         } else if let Some(kept) = loaded.kept_run() {
             loaded.entry.check_planted(&kept.planted)?;

@@ -244,7 +244,7 @@ fn a_shrunk_file_holds_any_seed() {
 
 #[test]
 fn no_text_breaks_a_file() {
-    let text = format!(r#""\u0000\u0001\u007f\r\"\"\"'''\\\n[[fault]]\n#\n[frozen]\nseed = 0\n{}""#, "ä".repeat(5_000));
+    let text = format!(r#""\u0000\u0001\u007f\r\"\"\"'''\\\n[[fault]]\n#\n[replay]\nseed = 0\n{}""#, "ä".repeat(5_000));
     let directory = Directory::of(&format!(
         "description = {text}\n[run]\nmain = \"500ms\"\n[system]\nname = \"twins\"\nfails = \"by chance\"\nabout = {text}\n\
          [expect]\nknown = [{text}]\n[[fault]]\nname = {text}\nat = \"1ms\"\nfor = \"1ms\"\ndo = {{ pause = \"client\" }}\n"

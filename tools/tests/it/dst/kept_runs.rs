@@ -82,6 +82,19 @@ fn drift_fails_every_report_until_it_is_refreshed() {
 }
 
 #[test]
+fn a_frozen_entry_is_compared_by_its_digest_and_an_extension_stays_frozen() {
+    let kept = Kept(Results::new());
+    kept.0.dst("replay tests/scenarios/calm.toml 3 --freeze @/run.toml").expect(Exit::Passed);
+    kept.write(&kept.text().replace("\nfrozen = \"", "\ndigest = \"\"\nfrozen = \"0"));
+    let note = |file: &str| kept.0.dst(&format!("replay @/{file}")).expect(Exit::Passed).err;
+    assert!(note("run.toml").contains("has drifted"));
+    kept.0.dst("sweep @ --refresh").expect(Exit::Passed);
+    assert_eq!(note("run.toml"), "");
+    fs::write(kept.0.0.path().join("more.toml"), "extends = 'run.toml'").unwrap();
+    assert!(note("more.toml").contains("differs from the frozen run"));
+}
+
+#[test]
 fn a_run_that_fails_is_not_refreshed() {
     let kept = Kept::failing("tests/scenarios/calm.toml");
     kept.drift();

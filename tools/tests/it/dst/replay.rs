@@ -175,7 +175,6 @@ fn a_frozen_run_takes_no_seed_and_no_planted_bug() {
     let file = frozen(directory.path(), "");
     let ended = dst(&format!("replay {file} 3")).expect(Exit::BadInput);
     assert!(ended.err.contains("it takes no seed"), "{}", ended.err);
-    assert!(ended.err.contains("cargo dst replay tests/scenarios/crash.toml 3"), "{}", ended.err);
     let ended = dst(&format!("replay {file} --planted forgetful.stale")).expect(Exit::BadInput);
     assert!(ended.err.contains("a frozen run takes no --planted"), "{}", ended.err);
 }
@@ -202,8 +201,8 @@ fn a_frozen_run_that_is_another_now_is_a_run_like_any_other() {
     let directory = tempfile::tempdir().unwrap();
     let file = frozen(directory.path(), "");
     let text = fs::read_to_string(&file).unwrap();
-    let line = text.lines().find(|line| line.starts_with("world = ")).unwrap();
-    fs::write(&file, text.replace(line, "world = \"00ff\"")).unwrap();
+    let line = text.lines().find(|line| line.starts_with("frozen = ")).unwrap();
+    fs::write(&file, text.replace(line, "frozen = \"00ff\"")).unwrap();
     let ended = dst(&format!("replay {file}")).expect(Exit::BugFound);
     assert!(ended.err.contains("note: this run differs from the frozen run"), "{}", ended.err);
     let ended = dst(&format!("replay {file} --json")).expect(Exit::BugFound);

@@ -145,9 +145,9 @@ fn bad_input_gives_one_error() {
     let frozen = directory.path().join("frozen.toml");
     dst(&format!("replay {scenario} 5 --freeze {}", frozen.display())).expect(Exit::BugFound);
     let text = fs::read_to_string(&frozen).unwrap();
-    let (before, _) = text.split_once("world = \"").unwrap();
-    let (_, after) = text.split_once("world = \"").unwrap().1.split_once('"').unwrap();
-    fs::write(&frozen, format!("{before}world = \"{}\"{after}", "0".repeat(32))).unwrap();
+    let (before, _) = text.split_once("frozen = \"").unwrap();
+    let (_, after) = text.split_once("frozen = \"").unwrap().1.split_once('"').unwrap();
+    fs::write(&frozen, format!("{before}frozen = \"{}\"{after}", "0".repeat(32))).unwrap();
     for line in [
         "shrink @",
         "explain @ --text",

@@ -340,7 +340,7 @@ fn a_bundle_keeps_what_a_script_starts_and_names_another_dst() {
     let frozen = format!("{bundle}/frozen.toml");
     project.write(&frozen, &project.read(&frozen).replace("\ndst = \"", "\ndst = \"other "));
     assert_eq!(project.dst(&format!("replay {frozen}")).expect(1).times_said("differs"), 0);
-    project.write(&frozen, &project.read(&frozen).replace("world = \"", "world = \"0"));
+    project.write(&frozen, &project.read(&frozen).replace("frozen = \"", "frozen = \"0"));
     project.dst(&format!("replay {frozen}")).expect(1).says("first input that differs is `dst` (was other ");
     project.dst(&format!("explain {bundle} --text")).expect(2).says("`dst` (was other ");
 }

@@ -92,7 +92,7 @@ impl Injector {
     pub(super) fn plan(&self, plan: &Plan, seed: Seed) {
         self.max_down.replace(plan.run.max_down.clone());
         self.restart_budget.set(plan.run.restart_budget);
-        self.frozen.set(plan.frozen.is_some());
+        self.frozen.set(plan.frozen().is_some());
         self.seed.set(seed);
         self.state.borrow_mut().rules = Rule::all(&plan.faults, seed);
     }

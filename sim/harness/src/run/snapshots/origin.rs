@@ -89,7 +89,6 @@ fn setup_of(plan: &Plan) -> String {
         disk,
         workloads,
         expect,
-        frozen,
         faults: _,
         crash_states: _,
         description: _,
@@ -102,8 +101,6 @@ fn setup_of(plan: &Plan) -> String {
     let RunTable { main, quiet, max_down, restart_budget, .. } = RunTable::default();
     let run = RunTable { main, quiet, max_down, restart_budget, ..run.clone() };
     let workloads = Vec::from_iter(workloads.iter().filter(|workload| workload.phase == Phase::Setup));
-    let failpoints =
-        frozen.as_ref().map(|frozen| &frozen.failpoints).filter(|names| run.failpoints || !names.is_empty());
-    let parts = (system, &run, network, disk, workloads, expect.harmless_signatures(), failpoints);
+    let parts = (system, &run, network, disk, workloads, expect.harmless_signatures());
     serde_json::to_string(&parts).expect("what was read from TOML can be written as JSON")
 }

@@ -14,7 +14,7 @@ use toml::{Table, Value};
 
 use super::error::{Diagnostic, ScenarioError};
 use super::parse::Scenario;
-use super::plan::{Every, Expect, Frozen, Replay};
+use super::plan::{Every, Expect, Replay};
 use super::source::Source;
 use super::target::Targets;
 use super::when::When;
@@ -68,8 +68,6 @@ pub struct ScenarioFile {
     pub faults: Vec<FaultEntry>,
     /// `[expect]`.
     pub expect: Expect,
-    /// `[frozen]`.
-    pub frozen: Option<Frozen>,
     /// `[inputs]`.
     pub inputs: BTreeMap<String, String>,
     /// The comments above the parts of the file, without their `#`.
@@ -94,7 +92,6 @@ pub enum Part {
     Disk,
     CrashStates,
     Workloads,
-    Frozen,
     Faults,
     Expect,
     Inputs,

@@ -12,7 +12,7 @@ use toml::{Table, Value};
 
 use super::{FaultEntry, Part, ScenarioFile, WorkloadEntry};
 use crate::document::quoted_key;
-use crate::scenario::plan::{Every, Expect, Frozen, Replay};
+use crate::scenario::plan::{Every, Expect, Replay};
 
 /// The longest value that shares one line with its key. With the key, such a line stays within 120 columns.
 const MAX_INLINE: usize = 80;
@@ -21,7 +21,7 @@ const MAX_INLINE: usize = 80;
 const LEADING_ARGUMENTS: [&str; 6] = ["name", "nodes", "groups", "from", "to", "on"];
 
 /// The order in which the parts are written.
-const PARTS: [Part; 13] = [
+const PARTS: [Part; 12] = [
     Part::Description,
     Part::Replay,
     Part::System,
@@ -31,7 +31,6 @@ const PARTS: [Part; 13] = [
     Part::Disk,
     Part::CrashStates,
     Part::Workloads,
-    Part::Frozen,
     Part::Faults,
     Part::Expect,
     Part::Inputs,
@@ -79,7 +78,6 @@ impl ScenarioFile {
             Part::Inputs => {
                 add_block(&mut blocks, "[inputs]", self.inputs.iter().map(|(name, hash)| line(name, hash)).collect())
             }
-            Part::Frozen => blocks.extend(self.frozen.as_ref().map(frozen_table)),
             Part::Faults => blocks.extend(self.faults.iter().map(FaultEntry::to_string)),
             Part::Expect => add_expectations(&mut blocks, &self.expect),
         }
@@ -104,6 +102,7 @@ impl Display for Replay {
         if !self.planted.is_empty() {
             f.write_str(&line("planted", &self.planted))?;
         }
+        write_optional(f, "frozen", self.frozen.as_ref())?;
         write_optional(f, "digest", self.digest.as_ref())
     }
 }
@@ -160,16 +159,6 @@ impl Serialize for TargetFirst<'_> {
         entries.sort_by_key(|(key, _)| LEADING_ARGUMENTS.iter().position(|it| it == key).unwrap_or(usize::MAX));
         serializer.collect_map(entries)
     }
-}
-
-fn frozen_table(frozen: &Frozen) -> String {
-    let Frozen { seed, scenario, planted, failpoints, world } = frozen;
-    let mut text = format!("[frozen]\nseed = {seed}\n");
-    text += &line("scenario", scenario);
-    text += &line("planted", planted);
-    text += &line("failpoints", failpoints);
-    text += &line("world", world);
-    text
 }
 
 fn add_expectations(blocks: &mut Vec<String>, expect: &Expect) {

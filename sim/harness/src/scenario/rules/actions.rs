@@ -36,7 +36,7 @@ impl Rules<'_> {
                     let place = self.span_of(target, &span);
                     self.report("`self` without `when`", place, "there is no triggering node", help);
                 }
-                if self.plan.frozen.is_none() {
+                if self.plan.frozen().is_none() {
                     self.not_empty(targets, self.places.of_item(Item::Key(what.name()), &span));
                 }
             }
@@ -185,7 +185,7 @@ impl Rules<'_> {
 
     fn partition(&mut self, groups: &[Targets], key: Range<usize>, within: &Range<usize>) {
         let (earlier, last) = groups.split_at(groups.len().saturating_sub(1));
-        if groups.len() < 2 && self.plan.frozen.is_none() {
+        if groups.len() < 2 && self.plan.frozen().is_none() {
             let help = "the second group can be \"rest\": groups = [[\"primary\"], [\"rest\"]]";
             self.report("a partition with one side", key, "expected at least two groups", help);
         }

@@ -86,7 +86,7 @@ impl Rules<'_> {
         let mut too_large = Vec::new();
         for (key, value) in self.tree {
             // The seed is a `u64`.
-            if key.get_ref() != "frozen" && key.get_ref() != "replay" {
+            if key.get_ref() != "replay" {
                 large_integers(value, &mut too_large);
             }
         }
@@ -255,7 +255,7 @@ impl Rules<'_> {
         let drawn =
             drawn || self.plan.swarm.is_some() && (is_generated || key_at(self.tree, &["run", "main"]).is_none());
         // The main phase of a frozen run can be shortened without removing its later faults.
-        let is_unbounded = drawn || self.suppressed.main || self.plan.frozen.is_some();
+        let is_unbounded = drawn || self.suppressed.main || self.plan.frozen().is_some();
         let main = if is_unbounded { Time::from_nanos(u64::MAX) } else { self.plan.run.main };
         let never = |time: Time| format!("{time} is not before the end of the main phase, which lasts {main}");
         if let Some(at) = &rule.at {

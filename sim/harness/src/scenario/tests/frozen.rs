@@ -5,17 +5,11 @@ use seedbed_core::fault::{Fault, InFlight};
 
 use super::{FULL, HEADER, description, nodes, scenario};
 use crate::scenario::freeze::FrozenFault;
-use crate::scenario::plan::{Action, Frozen, What};
+use crate::scenario::plan::{Action, Replay, What};
 use crate::scenario::{check, freeze};
 
-fn frozen() -> Frozen {
-    Frozen {
-        seed: u64::MAX,
-        scenario: "scenarios/primary_backup/swarm.toml".to_owned(),
-        planted: vec!["pb.stale-read".to_owned()],
-        failpoints: Vec::new(),
-        world: "00ff".to_owned(),
-    }
+fn frozen() -> Replay {
+    Replay { seed: u64::MAX, planted: vec!["pb.stale-read".to_owned()], frozen: Some("00ff".to_owned()), digest: None }
 }
 
 /// One of each fault.
@@ -93,7 +87,7 @@ fn a_frozen_file_is_the_same_plan_with_any_seed() {
             assert_eq!(replayed.disk, plan.disk);
             assert_eq!(replayed.workloads, plan.workloads);
             assert_eq!(replayed.expect, plan.expect);
-            assert_eq!(replayed.frozen, Some(frozen()));
+            assert_eq!(replayed.replay, Some(frozen()));
             assert_eq!(replayed.draws, []);
             assert_eq!(replayed.faults.len(), faults.len());
             for (rule, fault) in replayed.faults.iter().zip(faults) {
@@ -106,7 +100,7 @@ fn a_frozen_file_is_the_same_plan_with_any_seed() {
             }
             check(&again, &replayed, &description(), &nodes()).unwrap();
             // Freezing is idempotent.
-            assert_eq!(again.plan(0).unwrap().frozen, Some(frozen()));
+            assert_eq!(again.plan(0).unwrap().replay, Some(frozen()));
         }
     }
 }

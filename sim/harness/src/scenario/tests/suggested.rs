@@ -53,6 +53,6 @@ fn an_empty_list_is_none_at_all() {
 
 #[test]
 fn a_frozen_file_has_what_it_says_and_no_more() {
-    let frozen = "[frozen]\nseed = 1\nscenario = \"x\"\nworld = \"00\"\n";
+    let frozen = "[replay]\nseed = 1\nfrozen = \"00\"\n";
     assert!(workloads(&format!("{HEADER}{frozen}"), 1).is_empty());
 }

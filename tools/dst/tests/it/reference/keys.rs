@@ -43,7 +43,7 @@ const fn section(definition: &'static str, heading: &'static str, noun: &'static
     Section { definition, heading, noun, page }
 }
 
-const SECTIONS: [Section; 13] = [
+const SECTIONS: [Section; 12] = [
     section("Swarm", "`[swarm]`", "table", "[Swarms](scenarios/swarm.md)"),
     section("RunTable", "`[run]`", "table", "[Run settings](scenarios/run.md)"),
     section("LinkConfig", "`[network]`", "table", "[Network](scenarios/network.md)"),
@@ -56,7 +56,6 @@ const SECTIONS: [Section; 13] = [
     section("Action", "Kinds of fault", "fault", "[Kinds of fault](scenarios/fault.md#kinds-of-fault)"),
     section("Expect", "`[expect]`", "table", "[Expectations](scenarios/expect.md)"),
     section("Replay", "`[replay]`", "table", "[Recorded and frozen runs](scenarios/replay.md)"),
-    section("Frozen", "`[frozen]`", "table", "[Frozen files](scenarios/replay.md#frozen-files)"),
 ];
 
 /// The same for the system `programs`.
