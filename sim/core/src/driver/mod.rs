@@ -190,15 +190,13 @@ impl Drop for Injected {
 struct NoSystem;
 
 impl SystemHooks for NoSystem {
-    fn main_of(&self, _: NodeId) -> Option<RoleMain> {
+    fn reconfigure(&self, _: NodeId, _: &toml::Table) -> Option<RoleMain> {
         None
     }
 
     fn is_held_down(&self, _: NodeId) -> bool {
         false
     }
-
-    fn reconfigure(&self, _: NodeId, _: u32, _: Option<&toml::Table>) {}
 
     fn action(&self, _: &str, _: &toml::Table, _: Option<&[NodeId]>) -> Option<(NodeId, BoxFuture)> {
         None

@@ -15,14 +15,11 @@ type Resolved = Fault<Vec<NodeId>>;
 /// The parts of the system under test that faults act on.
 #[doc(hidden)]
 pub trait SystemHooks {
-    /// The code of a node with its current parameters.
-    fn main_of(&self, node: NodeId) -> Option<RoleMain>;
-
     /// Whether an active fault holds the node down.
     fn is_held_down(&self, node: NodeId) -> bool;
 
-    /// Overrides parameters of a node for a fault, or removes the override with `None`.
-    fn reconfigure(&self, node: NodeId, fault: u32, with: Option<&toml::Table>);
+    /// Replaces parameters of a node, and returns its code with the new ones.
+    fn reconfigure(&self, node: NodeId, with: &toml::Table) -> Option<RoleMain>;
 
     /// An action of the system, and the node to run it on: the first of `on`, or else of all operators, that is up.
     /// `None` if there is none.
@@ -72,8 +69,7 @@ pub fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
             world::crash(nodes, Crash::Power);
             booting.into_iter().for_each(|node| world::boot(node));
         }
-        Fault::Reconfigure { nodes, with } => restart_with(nodes, id, Some(with), Crash::Power, hooks),
-        Fault::RestartAs { nodes, .. } => restart_with(nodes, id, fault.parameters().as_ref(), Crash::Process, hooks),
+        Fault::Reconfigure { nodes, with } => restart_with(nodes, with, hooks),
         Fault::Action { name, args, on } => {
             if let Some((operator, action)) = hooks.action(name, args, on.as_deref()) {
                 world::spawn_on(operator, action);
@@ -123,9 +119,8 @@ pub fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
             world::crash(&nodes.iter().copied().filter(has_ended).collect::<Vec<_>>(), Crash::Power);
             boot_unless_held_down(nodes, hooks);
         }
-        Fault::KillProcess { .. } | Fault::CrashRestart(_) | Fault::RestartAs { .. } | Fault::Action { .. } => {}
+        Fault::KillProcess { .. } | Fault::CrashRestart(_) | Fault::Reconfigure { .. } | Fault::Action { .. } => {}
         Fault::Reset { .. } | Fault::Errno(_) => {}
-        Fault::Reconfigure { nodes, .. } => restart_with(nodes, id, None, Crash::Power, hooks),
         _ => switch(id, fault, Switch::Off),
     }
 }
@@ -138,15 +133,11 @@ fn boot_unless_held_down(nodes: &[NodeId], hooks: &dyn SystemHooks) {
     }
 }
 
-/// Restarts nodes with the parameters of a fault, or with `None` without them. A node that another fault holds down
-/// gets the new code at its next boot.
-fn restart_with(nodes: &[NodeId], id: u32, with: Option<&toml::Table>, crash: Crash, hooks: &dyn SystemHooks) {
+/// Restarts nodes with other parameters. A node that another fault holds down gets them at its next boot.
+fn restart_with(nodes: &[NodeId], with: &toml::Table, hooks: &dyn SystemHooks) {
+    world::crash(nodes, Crash::Process);
     for &node in nodes {
-        hooks.reconfigure(node, id, with);
-    }
-    world::crash(nodes, crash);
-    for &node in nodes {
-        if let Some(main) = hooks.main_of(node) {
+        if let Some(main) = hooks.reconfigure(node, with) {
             world::set_main(node, main);
         }
     }

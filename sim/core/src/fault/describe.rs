@@ -48,7 +48,7 @@ pub(super) fn traced(world: &World, id: u32, fault: &Fault<Vec<NodeId>>) -> Box<
     Box::new(trace::Fault {
         class,
         targets,
-        is_instant: fault.is_momentary() || matches!(fault, Fault::Reconfigure { .. }),
+        is_instant: fault.is_momentary(),
         message: message.as_ref().and_then(|message| message.number),
         description: describe_with(world, fault, message.as_ref()),
     })
@@ -112,7 +112,6 @@ impl<N> Fault<N> {
                 format!("{name} {}, {sectors} sectors{files}", list(nodes))
             }
             Fault::KillProcess { nodes, matching: Some(text) } => format!("{name} {} `{text}`", list(nodes)),
-            Fault::RestartAs { nodes, version } => format!("{name} {} {version}", list(nodes)),
             Fault::Reconfigure { nodes, with } => {
                 format!("{name} {} {}", list(nodes), toml::Value::Table(with.clone()))
             }

@@ -196,22 +196,14 @@ pub enum Fault<N> {
         #[serde(default = "all_files")]
         files: String,
     },
-    /// Crashes the nodes and restarts them with different parameters. When the fault is undone, another crash
-    /// restores the previous parameters.
+    /// Kills the processes and immediately restarts them with different parameters, such as another `version`. The
+    /// nodes keep these after the run heals, because few data formats can be downgraded.
     Reconfigure {
         /// The affected nodes.
         nodes: N,
         /// Keys of `[system]` and their new values.
         #[schemars(with = "BTreeMap<String, serde_json::Value>")]
         with: toml::Table,
-    },
-    /// Kills the processes and immediately restarts them with a different value of the system's `version` parameter.
-    /// The nodes keep the new version after the run heals, because few data formats can be downgraded.
-    RestartAs {
-        /// The affected nodes.
-        nodes: N,
-        /// The version to run after the restart.
-        version: String,
     },
     /// Runs one of the system's actions on an operator node, such as adding a server or moving a shard.
     Action {
@@ -298,14 +290,13 @@ impl<N> Fault<N> {
             Fault::BitRot { .. } => "bit_rot",
             Fault::BadSectors { .. } => "bad_sectors",
             Fault::Reconfigure { .. } => "reconfigure",
-            Fault::RestartAs { .. } => "restart_as",
             Fault::Action { .. } => "action",
             Fault::Failpoints(_) => "failpoints",
         }
     }
 
     /// The names of all faults.
-    pub const NAMES: [&'static str; 31] = [
+    pub const NAMES: [&'static str; 30] = [
         "crash",
         "kill",
         "terminate",
@@ -334,7 +325,6 @@ impl<N> Fault<N> {
         "bit_rot",
         "bad_sectors",
         "reconfigure",
-        "restart_as",
         "action",
         "failpoints",
     ];
@@ -363,7 +353,6 @@ impl<N> Fault<N> {
             | Fault::BitRot { nodes, .. }
             | Fault::BadSectors { nodes, .. }
             | Fault::KillProcess { nodes, .. }
-            | Fault::RestartAs { nodes, .. }
             | Fault::Reconfigure { nodes, .. } => vec![nodes],
             Fault::Partition { groups, .. } => groups.iter().collect(),
             Fault::OneWay { from, to, .. }
@@ -405,25 +394,12 @@ impl<N> Fault<N> {
             Fault::BitRot { nodes, sectors, files } => Fault::BitRot { nodes: rename(nodes), sectors, files },
             Fault::BadSectors { nodes, sectors, files } => Fault::BadSectors { nodes: rename(nodes), sectors, files },
             Fault::Reconfigure { nodes, with } => Fault::Reconfigure { nodes: rename(nodes), with },
-            Fault::RestartAs { nodes, version } => Fault::RestartAs { nodes: rename(nodes), version },
             Fault::Action { name, args, on } => Fault::Action { name, args, on: on.map(rename) },
             Fault::Message(fault) => Fault::Message(fault),
             Fault::Reset { from, to } => Fault::Reset { from: rename(from), to: rename(to) },
             Fault::Dns { nodes, answer } => Fault::Dns { nodes: rename(nodes), answer },
             Fault::Errno(name) => Fault::Errno(name),
             Fault::Failpoints(points) => Fault::Failpoints(points),
-        }
-    }
-
-    /// The parameters of the system that the fault replaces.
-    #[doc(hidden)]
-    pub fn parameters(&self) -> Option<toml::Table> {
-        match self {
-            Fault::Reconfigure { with, .. } => Some(with.clone()),
-            Fault::RestartAs { version, .. } => {
-                Some(toml::Table::from_iter([("version".to_owned(), version.as_str().into())]))
-            }
-            _ => None,
         }
     }
 
@@ -434,7 +410,7 @@ impl<N> Fault<N> {
             self,
             Fault::CrashRestart(_)
                 | Fault::KillProcess { .. }
-                | Fault::RestartAs { .. }
+                | Fault::Reconfigure { .. }
                 | Fault::Message(MessageFault::Drop | MessageFault::Reset)
                 | Fault::Reset { .. }
                 | Fault::Errno(_)
@@ -534,7 +510,6 @@ impl Fault<Vec<NodeId>> {
             | Fault::Wipe(nodes)
             | Fault::AbortJournal(nodes)
             | Fault::KillProcess { nodes, .. }
-            | Fault::RestartAs { nodes, .. }
             | Fault::Reconfigure { nodes, .. } => nodes,
             _ => &[],
         }

@@ -206,10 +206,10 @@ impl<'a> Run<'a> {
             for what in rule.what.get_ref().all() {
                 let read = match what {
                     What::Fault(Fault::Action { name, args, .. }) => instance.action_args(name, args.clone()).map(drop),
-                    What::Fault(fault) => fault
-                        .parameters()
-                        .map_or(Ok(()), |with| check_replaced(self.system, plan.system_params(), &with)),
-                    What::Nemesis(_) => Ok(()),
+                    What::Fault(Fault::Reconfigure { with, .. }) => {
+                        check_replaced(self.system, plan.system_params(), with)
+                    }
+                    What::Fault(_) | What::Nemesis(_) => Ok(()),
                 };
                 read.map_err(|error| scenario.action_error(rule, &error))?;
             }

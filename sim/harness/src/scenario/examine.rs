@@ -136,13 +136,11 @@ impl SystemCheck<'_> {
                         let read = |args: &toml::Table| instance.action_args(name, args.clone()).map(drop);
                         self.table(args.clone(), place("action", "args"), problems, false, read);
                     }
-                    What::Fault(fault) => {
-                        let Some(with) = fault.parameters() else { continue };
+                    What::Fault(Fault::Reconfigure { with, .. }) => {
                         let read = |with: &toml::Table| check_replaced(system, instance.params(), with);
-                        let key = if matches!(fault, Fault::RestartAs { .. }) { "version" } else { "with" };
-                        self.table(with, place(fault.name(), key), problems, false, read);
+                        self.table(with.clone(), place("reconfigure", "with"), problems, false, read);
                     }
-                    What::Nemesis(_) => {}
+                    What::Fault(_) | What::Nemesis(_) => {}
                 }
             }
         }

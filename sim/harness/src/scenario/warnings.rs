@@ -272,7 +272,6 @@ impl Linter<'_, '_> {
             }
             Fault::CrashRestart(targets)
             | Fault::KillProcess { nodes: targets, .. }
-            | Fault::RestartAs { nodes: targets, .. }
             | Fault::Reconfigure { nodes: targets, .. } => {
                 self.client_loss(fault.name(), targets, within);
             }

@@ -271,7 +271,7 @@ pub(crate) fn check_replaced(
 }
 
 /// Merges `with` into `table`, recursively.
-fn overlay(table: &mut toml::Table, with: &toml::Table) {
+pub(crate) fn overlay(table: &mut toml::Table, with: &toml::Table) {
     for (key, value) in with {
         match (table.get_mut(key), value) {
             (Some(toml::Value::Table(inner)), toml::Value::Table(with)) => overlay(inner, with),

@@ -38,7 +38,7 @@ pub(crate) use images::{Opener, Snapshot};
 pub use instance::Schemas;
 #[doc(hidden)]
 pub use instance::{ClientSlot, Instance};
-pub(crate) use instance::{DynSystem, check_replaced};
+pub(crate) use instance::{DynSystem, check_replaced, overlay};
 use manifest::Manifest;
 pub(crate) use manifest::NamedCheck;
 pub use obligations::{ObligationKind, note_attempts, note_effects, note_excuse};

@@ -295,8 +295,8 @@ fn table() -> Vec<Row> {
         ),
         row(link(LinkPatch { queue: Some(Size::from_bytes(1)), ..patch }), silence, ["", "a>b", ""]),
         row(Fault::SlowCpu { nodes: a(), poll: of_ms(1) }, spin, ["fast", "slow", "fast"]),
-        // The parameters themselves: `reconfigure_brings_other_parameters_and_takes_them_back` in rules.rs.
-        row(Fault::Reconfigure { nodes: a(), with: toml::Table::new() }, incarnations, ["1 1 1", "2 1 1", "3 1 1"]),
+        // The parameters themselves: `reconfigured_parameters_stay_until_they_are_replaced` in rules.rs.
+        row(Fault::Reconfigure { nodes: a(), with: toml::Table::new() }, incarnations, ["1 1 1", "2 1 1", "2 1 1"]),
     ];
     for row in &mut table {
         match &row.fault {
@@ -341,17 +341,7 @@ fn every_fault_has_its_effect_while_it_is_in_force_and_none_before_and_after() {
 fn the_table_has_every_fault_and_every_property_of_a_link() {
     let covered: BTreeSet<&str> = table().iter().map(|row| row.fault.name()).collect();
     // An action is the system's: `triggers.rs`. Those of disks: `fs/faults.rs`. That of one message: `messages.rs`.
-    let elsewhere = [
-        "action",
-        "message",
-        "restart_as",
-        "disk",
-        "disk_stall",
-        "abort_journal",
-        "disk_full",
-        "bit_rot",
-        "bad_sectors",
-    ];
+    let elsewhere = ["action", "message", "disk", "disk_stall", "abort_journal", "disk_full", "bit_rot", "bad_sectors"];
     assert_eq!(&covered | &BTreeSet::from(elsewhere), super::native_faults());
     // One property more does not compile here.
     let LinkPatch { latency: _, loss: _, duplicate: _, reorder: _, reorder_by: _, corrupt: _, bandwidth: _, queue: _ } =

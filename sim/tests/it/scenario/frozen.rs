@@ -43,7 +43,7 @@ do = { one_of = [
     { swizzle = "all" },
     { slow_cpu = { nodes = "random(2, server)", poll = "50us" } },
     { reconfigure = { nodes = "random(server)", with = { batch = 9 } } },
-    { restart_as = { nodes = "random(server)", version = "v2" } },
+    { reconfigure = { nodes = "random(server)", with.version = "v2" } },
     { link = { from = "all", to = "all", set = { bandwidth = "20kB/s", queue = "300B" } } },
     { disk = { nodes = "server", set = { read = { constant = "1ms" }, sync_error = 0.5, corrupt_read = 0.3 } } },
     { disk = { nodes = "random(2, server)", set = { write_error = 0.3, read_error = 0.3, misdirect = 0.3 } } },

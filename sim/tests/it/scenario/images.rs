@@ -256,7 +256,10 @@ fn unknown_names_are_errors() {
         ("[crash_states]\nof = 'sever'", "did you mean `server`?"),
         ("[crash_states]\nof = 'server'", "needs a final workload"),
         ("[expect]\nunreachable = ['nope']", "no probe is named `nope`"),
-        ("[[fault]]\nat = '1ms'\ndo = { restart_as = { nodes = 'server', version = 'v2' } }", "unknown key `version`"),
+        (
+            "[[fault]]\nat = '1ms'\ndo = { reconfigure = { nodes = 'server', with.version = 'v2' } }",
+            "unknown key `version`",
+        ),
     ] {
         let found = seedbed::validate(&Log, &scenario(tables)).unwrap_err().to_string();
         assert!(found.contains(error), "{found}");

@@ -428,7 +428,6 @@ fn the_heal_restarts_every_node_and_undoes_every_fault() {
         "clock = { nodes = \"server\", offset = \"-1s\" }",
         "clock = { nodes = \"server\", drift_ppm = -200_000 }",
         "slow_cpu = { nodes = \"server\", poll = \"20ms\" }",
-        "reconfigure = { nodes = \"server\", with = { batch = 7 } }",
         "disk_stall = \"server\"",
         "disk_full = { nodes = \"server\" }",
         "disk = { nodes = \"server\", set = { sync = { constant = \"1s\" } } }",
@@ -442,35 +441,22 @@ fn the_heal_restarts_every_node_and_undoes_every_fault() {
 }
 
 #[test]
-fn reconfigure_brings_other_parameters_and_takes_them_back() {
-    let rule = "[[fault]]\nat = \"1s\"\nfor = \"1s\"\n\
-                do = { reconfigure = { nodes = \"server-0\", with = { batch = 7 } } }";
-    let (records, report) = recorded("holders = 2", "", rule);
-    assert_eq!(report.failure, None);
-    let holding = records.iter().filter(|record| record.text.starts_with("toy.holding"));
-    let seen: Vec<(&str, &str)> =
-        holding.map(|record| (record.node.as_deref().unwrap(), record.text.as_str())).collect();
-    assert_eq!(seen[2..], [("server-0", "toy.holding { batch: 7 }"), ("server-0", "toy.holding { batch: 1 }")]);
-}
-
-#[test]
-fn reconfigures_stack_and_come_off_in_any_order() {
-    let rule = "[[fault]]\nat = \"1s\"\nfor = \"1s\"\ndo = { reconfigure = { nodes = \"server-0\", with = { batch = 7 } } }\n\
-                [[fault]]\nat = \"1500ms\"\nfor = \"1s\"\ndo = { reconfigure = { nodes = \"server-0\", with = { batch = 8 } } }";
+fn reconfigured_parameters_stay_until_they_are_replaced() {
+    let rule = |(at, with)| format!("[[fault]]\nat = '{at}'\ndo.reconfigure = {{ nodes = 'server-0', with.{with} }}\n");
+    let rule = &[("1s", "batch = 7"), ("1200ms", "version = 'v2'"), ("1500ms", "batch = 8")].map(rule).concat();
     let (records, report) = recorded("holders = 1", "protect = false", rule);
     assert_eq!(report.failure, None);
     let seen: Vec<&str> =
         records.iter().filter_map(|record| record.text.strip_prefix("toy.holding { batch: ")).collect();
-    assert_eq!(seen, ["1 }", "7 }", "8 }", "8 }", "1 }"]);
+    assert_eq!(seen, ["1 }", "7 }", "7 }", "8 }"]);
 }
 
 #[test]
 fn a_node_is_down_for_as_long_as_a_fault_holds_it_down() {
     let down = "[[fault]]\nat = \"1s\"\nfor = \"1500ms\"\ndo = { crash = \"server-0\" }\n";
     for other in [
-        "at = \"500ms\"\nfor = \"1s\"\ndo = { reconfigure = { nodes = \"server-0\", with = { batch = 7 } } }",
         "at = \"1200ms\"\nfor = \"100ms\"\ndo = { wipe = \"server-0\" }",
-        "at = \"1200ms\"\nfor = \"2s\"\ndo = { reconfigure = { nodes = \"server-0\", with = { batch = 7 } } }",
+        "at = \"1200ms\"\ndo = { reconfigure = { nodes = \"server-0\", with = { batch = 7 } } }",
     ] {
         let (records, report) = recorded("", "", &format!("{down}[[fault]]\n{other}"));
         assert_eq!((report.failure, report.faults.len()), (None, 2), "{other}");

@@ -60,7 +60,7 @@ pub(crate) enum Ask {
 #[derive(Clone, Debug, PartialEq, Hash, Serialize, Deserialize)]
 pub(crate) enum Answer {
     Put { value: u64 },
-    Pong { wall: i64, batch: u64 },
+    Pong { wall: i64 },
 }
 
 impl Op for Ask {
@@ -151,7 +151,7 @@ pub(crate) async fn server(params: Rc<Params>) {
         let call = calls.recv().await;
         match call.request {
             Ask::Gossip { round } => observe!(Gossip { round }),
-            Ask::Ping => call.responder.send(&Answer::Pong { wall: SystemTime::now().as_nanos(), batch: params.batch }),
+            Ask::Ping => call.responder.send(&Answer::Pong { wall: SystemTime::now().as_nanos() }),
             Ask::Put { value } => {
                 observe!(Handling { value });
                 // All of this is one poll.
@@ -194,14 +194,13 @@ pub(crate) async fn load(cx: Client<Params>, _: seedbed::NoArgs) {
     }
 }
 
-/// Every server answers, with its own parameters, and its wall clock is right.
+/// Every server answers, and its wall clock is right.
 pub(crate) async fn probe(cx: Client<Params>, _: seedbed::NoArgs) {
     for server in node::of_role("server").into_iter().filter(|server| !has_failed_permanently(*server)) {
         let call = cx.invoke(Ask::Ping);
         let options = rpc::CallOptions::timeout(Duration::from_secs(5)).retry(Duration::from_millis(50));
         let answer = rpc::call::<Toy>(server.port(1), &Ask::Ping, options).await.unwrap();
-        let Answer::Pong { wall, batch } = answer else { panic!("{answer:?}") };
-        assert_eq!(batch, cx.params.batch, "{}", server.name());
+        let Answer::Pong { wall } = answer else { panic!("{answer:?}") };
         assert!((SystemTime::now().as_nanos() - wall).abs() < 1_000_000, "the clock of {}", server.name());
         call.ok(answer);
     }

@@ -396,8 +396,11 @@ const FAULTS: [Row; 42] = [
     ("clock = { nodes = \"gauge-0\", drift_ppm = 200_000 }", rate, ["0", "20", "0"]),
     ("clock = { nodes = \"gauge-0\", drift_ppm = -500_000 }", rate, ["0", "-50", "0"]),
     ("slow_cpu = { nodes = \"gauge-0\", poll = \"1ms\" }", spin, ["fast", "slow", "fast"]),
-    ("reconfigure = { nodes = \"gauge-0\", with = { batch = 7 } }", boots_after_loss, ["", "2:7:kept", "3:1:kept"]),
-    ("restart_as = { nodes = \"gauge-0\", version = \"+v2\" }", boots_after_loss, ["", "2:1:kept+v2", ""]),
+    (
+        "reconfigure = { nodes = \"gauge-0\", with = { batch = 7, version = \"+v2\" } }",
+        boots_after_loss,
+        ["", "2:7:kept+v2", ""],
+    ),
     ("action = { name = \"grow\", args = { by = 2 } }", acted, ["false", "true", "false"]),
     ("failpoints = \"gauge.*\"", fired, ["false", "true", "false"]),
     ("link = { from = \"gauge-0\", to = \"gauge-1\", set = { loss = 1.0 } }", silence, ["", "0>1", ""]),
@@ -467,9 +470,7 @@ fn look(seen: &[(u64, Seen)], at: u64, what: &str, look: Look) -> [String; 3] {
     let (from, to) = match what.split(' ').next().unwrap_or_default() {
         "swizzle" => (at - ms(50), at + ms(LASTS + 50)),
         "crash_loop" => (at, at + ms(LASTS) - 1),
-        "crash_restart" | "restart_as" | "reconfigure" | "action" | "bit_rot" | "bad_sectors" => {
-            (at, at + ms(LASTS) - 1)
-        }
+        "crash_restart" | "reconfigure" | "action" | "bit_rot" | "bad_sectors" => (at, at + ms(LASTS) - 1),
         _ => (at + ms(100), at + ms(LASTS - 10)),
     };
     // What is left of it is over: released, caught up, booted. Boots show at once.
@@ -491,7 +492,7 @@ fn every_fault_has_its_effect_with_every_trigger_and_none_before_and_after() {
         let triggers = TRIGGERS.into_iter().filter(|(.., trigger)| !what.contains("self") || trigger.contains("node"));
         for (kind, first, trigger) in triggers.skip(nth % stride).step_by(stride) {
             let lasts = match name {
-                "crash_restart" | "restart_as" | "action" | "bit_rot" | "bad_sectors" => String::new(),
+                "crash_restart" | "reconfigure" | "action" | "bit_rot" | "bad_sectors" => String::new(),
                 "crash_loop" if what.contains("rolling") => String::new(),
                 _ => format!("for = \"{LASTS}ms\"\n"),
             };

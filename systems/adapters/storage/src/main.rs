@@ -81,7 +81,7 @@ struct Params {
     /// The settings of the program.
     #[serde(default)]
     settings: BTreeMap<String, serde_json::Value>,
-    /// The release of the engine, which the fault `restart_as` changes. The program receives it as the setting
+    /// The release of the engine, which the fault `reconfigure` changes. The program receives it as the setting
     /// `version`.
     version: Option<String>,
 }

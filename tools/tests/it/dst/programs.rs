@@ -244,7 +244,7 @@ fn a_node_restarts_as_another_file_of_the_same_name() {
         file.display().to_string()
     });
     let server = format!("[system.roles.server]\ncommand = '{old}'\nargs = ['99']\nversions.v2.command = '{new}'\n");
-    let upgrade = "[[fault]]\nat = '100ms'\ndo.restart_as = { nodes = 'server', version = 'v2' }\n";
+    let upgrade = "[[fault]]\nat = '100ms'\ndo.reconfigure = { nodes = 'server', with.version = 'v2' }\n";
     let client = printing("history.model = 'none'", &["any line"]);
     on(&format!("{server}{client}"), "replay FILE 1").expect(Exit::Passed);
     assert_has(&failure(&format!("{server}{client}{upgrade}")), &["program:server:exit-1"]);
@@ -254,7 +254,7 @@ fn a_node_restarts_as_another_file_of_the_same_name() {
 #[test]
 fn a_server_that_does_not_come_back_fails_the_client_that_connects() {
     let client = "[system.roles.client]\nconnect.port = 6379\n";
-    let upgrade = "[[fault]]\nat = '100ms'\ndo.restart_as = { nodes = 'server-1', version = 'mute' }\n";
+    let upgrade = "[[fault]]\nat = '100ms'\ndo.reconfigure = { nodes = 'server-1', with.version = 'mute' }\n";
     let server =
         format!("{CACHE}count = 2\nready.port = 6379\nversions.mute = {{ command = 'sleep', args = ['99'] }}\n");
     on(&format!("{server}{client}"), "replay FILE 1").expect(Exit::Passed);
@@ -380,7 +380,7 @@ fn each_invalid_input_is_one_error() {
             "expected one of `one_node_per`",
         ),
         (
-            cat("[[fault]]\nat = '1ms'\ndo.restart_as = { nodes = 'server', version = 'v2' }"),
+            cat("[[fault]]\nat = '1ms'\ndo.reconfigure = { nodes = 'server', with.version = 'v2' }"),
             10,
             "no role has the version `v2`",
         ),
@@ -444,7 +444,7 @@ fn a_role_mounts_a_directory_and_its_bundle_keeps_the_times_of_the_files() {
     let server = format!("{}files.'/app'.host = '{}'\n", CACHE.replace("\"cache\"", "\"furniture\""), app.display());
     // The program exits at once, which is a failure only after the start: here as another version of a healthy server.
     let server = server.replace("args = [\"furniture\"]", "args = ['cache']\nversions.v2.args = ['furniture']");
-    let upgrade = "[[fault]]\nat = '0s'\ndo.restart_as = { nodes = 'server', version = 'v2' }\n";
+    let upgrade = "[[fault]]\nat = '0s'\ndo.reconfigure = { nodes = 'server', with.version = 'v2' }\n";
     let header = HEADER.replace("[run]", "[run]\ndate = '2030-01-01'");
     fs::write(&path, format!("{header}{server}{REDIS}{upgrade}")).unwrap();
 

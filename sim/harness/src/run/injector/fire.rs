@@ -14,7 +14,7 @@ use super::targets::{Involved, Matched};
 use super::{Injector, budget, targets};
 use crate::scenario::plan::{FOREVER_NS, What};
 use crate::scenario::target::Targets;
-use crate::system::{OPERATOR, RoleMain, faults, of_role};
+use crate::system::{OPERATOR, RoleMain, faults, of_role, overlay};
 
 /// Where in a run a fault fires.
 #[derive(Clone, Copy)]
@@ -255,7 +255,8 @@ impl Injector {
 }
 
 impl SystemHooks for Injector {
-    fn main_of(&self, node: NodeId) -> Option<RoleMain> {
+    fn reconfigure(&self, node: NodeId, with: &toml::Table) -> Option<RoleMain> {
+        overlay(self.parameters.borrow_mut().entry(node).or_default(), with);
         let with = self.parameters_of(node);
         // Bad values were reported when the scenario was checked.
         self.instance.boot(&self.roster.nodes[node.index()].role, Some(&with)).ok().flatten()
@@ -263,14 +264,6 @@ impl SystemHooks for Injector {
 
     fn is_held_down(&self, node: NodeId) -> bool {
         self.state.borrow().active.values().any(|active| active.fault.takes_down().contains(&node))
-    }
-
-    fn reconfigure(&self, node: NodeId, fault: u32, with: Option<&toml::Table>) {
-        let mut parameters = self.parameters.borrow_mut();
-        match with {
-            Some(with) => parameters.push((fault, node, with.clone())),
-            None => parameters.retain(|(of, on, _)| (*of, *on) != (fault, node)),
-        }
     }
 
     fn action(&self, name: &str, args: &toml::Table, on: Option<&[NodeId]>) -> Option<(NodeId, BoxFuture)> {
@@ -283,8 +276,7 @@ impl SystemHooks for Injector {
 impl Injector {
     /// The parameters of a node that faults have replaced.
     pub(crate) fn parameters_of(&self, node: NodeId) -> toml::Table {
-        let parameters = self.parameters.borrow();
-        parameters.iter().filter(|(_, on, _)| *on == node).flat_map(|(_, _, table)| table.clone()).collect()
+        self.parameters.borrow().get(&node).cloned().unwrap_or_default()
     }
 
     /// The node that an action runs on: the first operator that is up, of these or of all.

@@ -20,6 +20,7 @@ mod targets;
 mod triggers;
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use agenda::{Due, State};
@@ -56,8 +57,8 @@ pub(super) struct Injector {
     reseeded: Cell<Option<Reseed>>,
     /// The time at which the run stops for a branch.
     stop_ns: Cell<Option<u64>>,
-    /// Overrides of parameters, by fault and node, oldest first.
-    parameters: RefCell<Vec<(u32, NodeId, toml::Table)>>,
+    /// The parameters that faults have replaced.
+    parameters: RefCell<BTreeMap<NodeId, toml::Table>>,
     state: RefCell<State>,
 }
 

@@ -1,4 +1,4 @@
-//! Two major releases of redb take turns on one file. The fault `restart_as` kills the process and changes `version`,
+//! Two major releases of redb take turns on one file. The fault `reconfigure` kills the process and changes `version`,
 //! so each release also has to repair the other's interrupted commits.
 
 use std::process::ExitCode;

@@ -22,7 +22,7 @@
 //! | `independent` | whether each writer has a log of its own. Otherwise a commit implies all that were acknowledged before it began, also those of other writers |
 //! | `unsynced_survive` | what an acknowledged commit without a sync survives: `"nothing"`, `"close"`, or also a `"kill"` |
 //! | `settings` | a table for [`Engine::Settings`] |
-//! | `version` | the release of the engine, which the fault `restart_as` changes. The program receives it as the setting `version`, as in `redb-upgrade` |
+//! | `version` | the release of the engine, which the fault `reconfigure` changes. The program receives it as the setting `version`, as in `redb-upgrade` |
 //!
 //! `cargo dst list SYSTEM` shows the arguments of the workload `mixed`. Not all engines support two of them: `snapshot`
 //! reads the keys of all writers while they go on, and `counted` asks for [`Batch::count`]. A swarm uses both, unless

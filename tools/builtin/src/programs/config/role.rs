@@ -86,7 +86,7 @@ pub(crate) struct Role {
     /// exit with one of the `exit_causes` still fails the run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restart_on_exit: bool,
-    /// Other releases of the server, by name. The fault `restart_as` switches a node to one of them.
+    /// Other releases of the server, by name. The fault `reconfigure` switches a node to one of them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub versions: BTreeMap<String, Version>,
     /// For the role `client`: the model against which the history of operations is checked.
