@@ -16,7 +16,7 @@ use crate::programs::base::template::CLIENT;
 use crate::programs::config::operations;
 use crate::programs::config::params::Params;
 use crate::programs::config::request::Requests;
-use crate::programs::config::role::{Role, Source, Version, installed};
+use crate::programs::config::role::{Role, Source, installed};
 use crate::programs::wire::SHELL;
 
 /// The system of a scenario with `name = "programs"`; see "Programs" in the Seedbed book. It holds `[system]` as
@@ -112,9 +112,9 @@ impl Programs {
         let mut all = Vec::new();
         let mut commands = Vec::new();
         for (name, role) in self.roles() {
-            let versions = entries(role.get("versions")).map(|(_, version)| version);
+            let versions = entries(role.get("versions")).filter_map(|(_, command)| command.as_str()).map(installed);
             if self.image_of(name).is_none() {
-                all.extend([role].into_iter().chain(versions).map(Source::in_table).filter_map(Source::executable));
+                all.extend(Source::in_table(role).executable().into_iter().chain(versions));
             }
             for requests in requests_of(role) {
                 add_commands(requests, name, &mut commands);
@@ -179,7 +179,7 @@ impl Programs {
     fn is_role_unchanged(&self, name: &str, role: &Role, declared: &[Executable]) -> bool {
         let Some(written) = self.role(name) else { return false };
 
-        let versions = role.versions.values().filter_map(Version::executable);
+        let versions = role.versions.values().map(|command| installed(command));
         let client_program = role.connect.as_ref().and_then(|connect| connect.run.as_ref());
         let client_program = client_program.map(|command| installed(command.executable()));
         let mut executables = versions.chain(role.executable()).chain(client_program);

@@ -102,8 +102,9 @@ fn a_supervisor_restarts_a_program_whose_thread_has_panicked() {
 
 #[test]
 fn a_fault_that_the_report_of_a_panic_triggers_does_not_hide_it() {
-    let late = "[[fault]]\nat = '10ms'\ndo.reconfigure = { nodes = 'server', with.version = 'bad' }\n";
-    let bad = "versions.bad.args = ['panics', 'thread']\n[system.events]\noops.line = 'panicked at'\n";
+    let late = "[[fault]]\nat = '10ms'\n\
+                do.reconfigure = { nodes = 'server', with.roles.server.args = ['panics', 'thread'] }\n";
+    let bad = "[system.events]\noops.line = 'panicked at'\n";
     let kill = "[[fault]]\nwhen.event = 'program.oops'\ndo.kill = 'self'\n";
     let scenario = format!("{CACHE}{bad}{REDIS}{late}{kill}");
     let trace = on(&scenario, "replay FILE 1 --kind fault").expect(Exit::BugFound).out;

@@ -243,7 +243,7 @@ fn a_node_restarts_as_another_file_of_the_same_name() {
         fs::copy(program, &file).unwrap();
         file.display().to_string()
     });
-    let server = format!("[system.roles.server]\ncommand = '{old}'\nargs = ['99']\nversions.v2.command = '{new}'\n");
+    let server = format!("[system.roles.server]\ncommand = '{old}'\nargs = ['99']\nversions.v2 = '{new}'\n");
     let upgrade = "[[fault]]\nat = '100ms'\ndo.reconfigure = { nodes = 'server', with.version = 'v2' }\n";
     let client = printing("history.model = 'none'", &["any line"]);
     on(&format!("{server}{client}"), "replay FILE 1").expect(Exit::Passed);
@@ -254,9 +254,10 @@ fn a_node_restarts_as_another_file_of_the_same_name() {
 #[test]
 fn a_server_that_does_not_come_back_fails_the_client_that_connects() {
     let client = "[system.roles.client]\nconnect.port = 6379\n";
-    let upgrade = "[[fault]]\nat = '100ms'\ndo.reconfigure = { nodes = 'server-1', with.version = 'mute' }\n";
-    let server =
-        format!("{CACHE}count = 2\nready.port = 6379\nversions.mute = {{ command = 'sleep', args = ['99'] }}\n");
+    // `sleep` needs its argument, which the later change to the same role must keep.
+    let change = |with| format!("[[fault]]\nat = '100ms'\ndo.reconfigure = {{ nodes = 'server-1', with = {with} }}\n");
+    let upgrade = change("{ version = 'mute', roles.server.args = ['99'] }") + &change("{ roles.server.env.A = 'b' }");
+    let server = format!("{CACHE}count = 2\nready.port = 6379\nversions.mute = 'sleep'\n");
     on(&format!("{server}{client}"), "replay FILE 1").expect(Exit::Passed);
     assert_has(&failure(&format!("{server}{client}{upgrade}")), &["liveness:final"]);
 }
@@ -442,9 +443,10 @@ fn a_role_mounts_a_directory_and_its_bundle_keeps_the_times_of_the_files() {
     let modified = std::time::UNIX_EPOCH + std::time::Duration::from_secs(1234);
     fs::File::create(app.join("settings")).and_then(|file| file.set_modified(modified)).unwrap();
     let server = format!("{}files.'/app'.host = '{}'\n", CACHE.replace("\"cache\"", "\"furniture\""), app.display());
-    // The program exits at once, which is a failure only after the start: here as another version of a healthy server.
-    let server = server.replace("args = [\"furniture\"]", "args = ['cache']\nversions.v2.args = ['furniture']");
-    let upgrade = "[[fault]]\nat = '0s'\ndo.reconfigure = { nodes = 'server', with.version = 'v2' }\n";
+    // The program exits at once, which is a failure only after the start: here in place of a healthy server.
+    let server = server.replace("args = [\"furniture\"]", "args = ['cache']");
+    let upgrade =
+        "[[fault]]\nat = '0s'\ndo.reconfigure = { nodes = 'server', with.roles.server.args = ['furniture'] }\n";
     let header = HEADER.replace("[run]", "[run]\ndate = '2030-01-01'");
     fs::write(&path, format!("{header}{server}{REDIS}{upgrade}")).unwrap();
 

@@ -17,7 +17,7 @@ use super::folds::{Invariant, Selector};
 use super::history::CheckSettings;
 use super::operations::Operations;
 use super::request::Requests;
-use super::role::{Role, Version};
+use super::role::{Role, installed};
 use crate::image::Image;
 use crate::programs::base::template::{self, CLIENT, Node, Scope, Settings, Values};
 
@@ -50,8 +50,8 @@ pub(crate) struct Params {
     /// Named lists of steps, which the fault `action` can run.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) actions: BTreeMap<String, Requests>,
-    /// The entry of `versions` with which the nodes start. A role without that entry uses its own keys, which form the
-    /// version `"base"`.
+    /// The entry of `versions` that the nodes run, until the fault `reconfigure` changes it. A role without that entry
+    /// runs its own executable, which is the version `"base"`.
     #[serde(default = "base")]
     pub(crate) version: String,
     /// Events that are recognized in the programs' output. Triggers and expectations refer to an event `leader` as
@@ -260,11 +260,9 @@ impl Params {
     pub(crate) fn program(&self) -> Program {
         let this = self.this();
         let role = &self.roles[&this.role];
-        let version = role.versions.get(&self.version);
-        let executable = version.and_then(Version::executable).or(role.executable());
-        let args = version.and_then(|version| version.args.as_ref()).unwrap_or(&role.args);
+        let executable = role.versions.get(&self.version).map(|command| installed(command)).or(role.executable());
         let values = Values::new();
-        let args = args.iter().map(|arg| arg.fill(self.scope(this, &values)));
+        let args = role.args.iter().map(|arg| arg.fill(self.scope(this, &values)));
         let program = match executable {
             Some(executable) => Program::new(executable.name()).args(args),
             None => Image::new(role.image.as_ref().expect("the role has a program")).open().program(args.collect()),

@@ -86,9 +86,10 @@ pub(crate) struct Role {
     /// exit with one of the `exit_causes` still fails the run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restart_on_exit: bool,
-    /// Other releases of the server, by name. The fault `reconfigure` switches a node to one of them.
+    /// The executables of other releases of the server, by name, each in the form of a `command`. The key `version`
+    /// selects one of them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub versions: BTreeMap<String, Version>,
+    pub versions: BTreeMap<String, String>,
     /// For the role `client`: the model against which the history of operations is checked.
     pub history: Option<CheckSettings>,
     /// For the role `client`: makes its command a test suite, in which each failing test is a bug.
@@ -157,18 +158,6 @@ impl Default for HealthCheck {
     }
 }
 
-/// Another release of a role's program. All other keys of the role still apply.
-#[derive(Clone, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Version {
-    /// The executable of this release: a name to look up in `PATH`, or a path relative to the working directory.
-    command: Option<String>,
-    /// A binary of a Cargo workspace, as an alternative to `command`.
-    bin: Option<String>,
-    /// Command-line arguments that replace the role's `args`.
-    pub args: Option<Vec<Template>>,
-}
-
 /// The executable for a `command`. Its name is the whole command as written, so that two files with the same name in
 /// different directories remain distinct.
 pub(crate) fn installed(command: &str) -> Executable {
@@ -202,27 +191,6 @@ impl<'a> Source<'a> {
     /// The key that has no effect, if there is one, and why.
     pub(crate) fn first_error(self) -> Option<(&'static str, &'static str)> {
         (self.command.is_some() && self.bin.is_some()).then_some(("bin", "use either `command` or `bin`"))
-    }
-}
-
-impl Version {
-    /// Checks the keys of the version whose table is at the key `table`.
-    fn validate(&self, table: &str) -> Result<(), Diagnostic> {
-        if let Some((key, why)) = self.source().first_error() {
-            return Err(no_effect(key, why).key(format!("{table}.{key}")));
-        }
-        if self.executable().is_none() && self.args.is_none() {
-            return Err(Diagnostic::error("expected `command`, `bin` or `args`, found none").key(table));
-        }
-        Ok(())
-    }
-
-    fn source(&self) -> Source<'_> {
-        Source { command: self.command.as_deref(), bin: self.bin.as_deref() }
-    }
-
-    pub(crate) fn executable(&self) -> Option<Executable> {
-        self.source().executable()
     }
 }
 
@@ -265,8 +233,7 @@ impl Role {
         if let Some((key, why)) = self.unused_key(is_client).or(self.source().first_error()) {
             return Err(no_effect(key, why).key(format!("{table}.{key}")));
         }
-        let is_built = self.bin.is_some() || self.versions.values().any(|version| version.bin.is_some());
-        if is_built && self.image.is_some() {
+        if self.bin.is_some() && self.image.is_some() {
             return Err(no_effect("image", "it needs `command` in place of `bin`").key(format!("{table}.image")));
         }
         if let Some(name) = self.hostname.as_ref().filter(|name| name.len() > 64) {
@@ -281,9 +248,6 @@ impl Role {
             return Err(Diagnostic::error(format!("expected {expected}, found none")).key(format!("{table}.")));
         }
 
-        for (name, version) in &self.versions {
-            version.validate(&format!("{table}.versions.{name}"))?;
-        }
         self.tests.as_ref().map_or(Ok(()), Suite::validate)
     }
 

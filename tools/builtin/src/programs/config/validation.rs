@@ -129,11 +129,6 @@ impl Params {
         let check =
             |key: &str, text: &Template| text.validate(scope).map_err(|error| error.key(format!("{table}.{key}")));
 
-        for (name, version) in &role.versions {
-            for (index, arg) in version.args.iter().flatten().enumerate() {
-                check(&format!("versions.{name}.args.{index}"), arg)?;
-            }
-        }
         for (index, arg) in role.args.iter().enumerate() {
             check(&format!("args.{index}"), arg)?;
         }
