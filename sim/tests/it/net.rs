@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use seedbed::fault::{Fault, InFlight};
+use seedbed::fault::Fault;
 use seedbed::net::{BindError, LinkConfig, LinkPatch, Order, UdpSocket};
 use seedbed::time::Instant;
 use seedbed::{Latency, NodeId, Policy, Sim, Simulation, Time, codec, simulate, time};
@@ -81,11 +81,9 @@ fn traffic(
             }
             strike(sim);
             sim.run_for(ms(count + 5_000));
-            for (effect, expected) in [("net.lost", network.loss), ("net.corrupted", network.corrupt)] {
-                let share = sim.effect(effect) as f64 / (6 * count) as f64;
-                // A fault on one link of six may add a little.
-                assert!((share - expected).abs() < 0.05, "{effect}: {share} instead of {expected}");
-            }
+            let share = sim.effect("net.lost") as f64 / (6 * count) as f64;
+            // A fault on one link of six may add a little.
+            assert!((share - network.loss).abs() < 0.05, "{share} instead of {}", network.loss);
             seen.take()
         })
         .unwrap();
@@ -150,7 +148,7 @@ fn the_latency_on_the_wire_has_the_distribution_that_was_asked_for() {
 }
 
 #[test]
-fn loss_duplication_reordering_and_corruption_happen_as_often_as_asked_and_not_otherwise() {
+fn loss_duplication_and_reordering_happen_as_often_as_asked_and_not_otherwise() {
     let base = LinkConfig { latency: Latency::Constant(of_ms(1)), ..LinkConfig::default() };
     let look = |network| {
         let links = traffic(network, 1_000, 0, |_| {});
@@ -166,8 +164,6 @@ fn loss_duplication_reordering_and_corruption_happen_as_often_as_asked_and_not_o
     assert_eq!(look(base), (1.0, 0.0, 0.0));
     let loss = look(LinkConfig { loss: 0.2, ..base });
     assert!(close(loss, (0.8, 0.0, 0.0)), "{loss:?}");
-    let corrupt = look(LinkConfig { corrupt: 0.3, ..base });
-    assert!(close(corrupt, (0.7, 0.0, 0.0)), "{corrupt:?}");
     let duplicate = look(LinkConfig { duplicate: 0.4, ..base });
     assert!(close(duplicate, (1.0, 0.4, 0.0)), "{duplicate:?}");
     let (arrived, copies, overtaken) = look(LinkConfig { reorder: 0.2, ..base });
@@ -184,7 +180,7 @@ fn what_happens_on_one_link_leaves_the_latencies_of_the_others_as_they_were() {
     let two = || vec![NodeId::new(1)];
     let faults: [(&str, Fault<Vec<NodeId>>); 3] = [
         ("link", Fault::Link { from: one(), to: two(), set }),
-        ("one_way", Fault::OneWay { from: one(), to: two(), in_flight: InFlight::Drop }),
+        ("one_way", Fault::OneWay { from: one(), to: two() }),
         ("clog", Fault::Clog { from: one(), to: two() }),
     ];
     for (name, fault) in faults {
@@ -341,7 +337,7 @@ fn what_arrives_at_a_node_that_is_down_or_a_port_that_is_not_bound_is_dropped_an
 
 #[test]
 fn no_fault_of_the_network_reaches_loopback() {
-    let worst = LinkConfig { loss: 1.0, corrupt: 1.0, latency: Latency::Constant(of_ms(500)), ..LinkConfig::default() };
+    let worst = LinkConfig { loss: 1.0, latency: Latency::Constant(of_ms(500)), ..LinkConfig::default() };
     let run = Simulation::builder().seed(1).network(worst).build().unwrap().run(|sim| {
         let count = Rc::new(Cell::new(0u32));
         let received = count.clone();
@@ -362,7 +358,7 @@ fn no_fault_of_the_network_reaches_loopback() {
         let _faults = [
             sim.inject(Fault::Isolate(all())),
             sim.inject(Fault::Clog { from: all(), to: all() }),
-            sim.inject(Fault::OneWay { from: all(), to: all(), in_flight: InFlight::Drop }),
+            sim.inject(Fault::OneWay { from: all(), to: all() }),
         ];
         sim.run_for(ms(100));
         count.get()

@@ -3,9 +3,8 @@
 //!
 //! # Datagrams
 //!
-//! A datagram may be delayed, duplicated, reordered or lost. The receiver detects corrupted datagrams by their checksum
-//! and drops them. Sending never blocks and never fails. If a sender needs to know whether a message arrived, use
-//! [`crate::api::rpc`].
+//! A datagram may be delayed, duplicated, reordered or lost. Sending never blocks and never fails. If a sender needs to
+//! know whether a message arrived, use [`crate::api::rpc`].
 //!
 //! A crash closes the node's sockets, and discards the datagrams that are queued on them or in flight on loopback.
 //! Datagrams in flight to other nodes still arrive. As with UDP, a datagram in flight *to* the node is delivered to a
@@ -94,7 +93,7 @@ pub fn accepted(at: Addr) -> u64 {
 pub struct Datagram {
     /// The sender's address.
     pub from: Addr,
-    /// The payload, whose checksum has been verified.
+    /// The payload.
     pub payload: Vec<u8>,
 }
 

@@ -34,8 +34,6 @@ effects! {
     duplicated => "net.duplicated",
     /// Delayed so that later messages overtake.
     reordered => "net.reordered",
-    /// Corrupted in flight and caught by the checksum.
-    corrupted => "net.corrupted",
     /// Held by a clog.
     held => "net.held",
     /// Queued for a link of limited bandwidth.

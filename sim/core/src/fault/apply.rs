@@ -172,7 +172,7 @@ fn cuts(fault: &Resolved, all: usize) -> Vec<(NodeId, NodeId)> {
                 links.extend(cut.map(|other| (nodes[other], receiver)));
             }
         }
-        Fault::OneWay { from, to, .. } => links.extend(pairs(from, to)),
+        Fault::OneWay { from, to } => links.extend(pairs(from, to)),
         _ => {}
     }
     links
@@ -210,10 +210,8 @@ fn switch(id: u32, fault: &Resolved, to: Switch) {
             Fault::Failpoints(points) => {
                 world.probes.force_failpoints(world.seed, if on { 1 } else { -1 }, |name| glob_matches(points, name))
             }
-            Fault::Partition { in_flight, .. } | Fault::OneWay { in_flight, .. } => {
-                switch_cuts(world, fault, *in_flight, on)
-            }
-            Fault::Isolate(_) | Fault::Ring(_) => switch_cuts(world, fault, InFlight::Drop, on),
+            Fault::Partition { in_flight, .. } => switch_cuts(world, fault, *in_flight, on),
+            Fault::Isolate(_) | Fault::Ring(_) | Fault::OneWay { .. } => switch_cuts(world, fault, InFlight::Drop, on),
             Fault::Clog { from, to } => {
                 for (a, b) in pairs(from, to) {
                     if on { world.net.link(a, b).clogged += 1 } else { world.unclog(a, b) }

@@ -77,8 +77,8 @@ impl<N> Fault<N> {
                 let sides = groups.iter().map(list).collect::<Vec<_>>().join(" | ");
                 format!("{name} {{{sides}}}{}", in_flight_note(*in_flight))
             }
-            Fault::OneWay { from, to, in_flight } => {
-                format!("{name} {} -/-> {}{}", list(from), list(to), in_flight_note(*in_flight))
+            Fault::OneWay { from, to } => {
+                format!("{name} {} -/-> {}", list(from), list(to))
             }
             Fault::Clog { from, to } => format!("{name} {} -> {}", list(from), list(to)),
             Fault::Link { from, to, set } => {

@@ -83,9 +83,6 @@ pub enum Fault<N> {
         from: N,
         /// The receivers.
         to: N,
-        /// What happens to messages in flight.
-        #[serde(default)]
-        in_flight: InFlight,
     },
     /// Cuts off each of the nodes from every other node.
     Isolate(N),
@@ -355,7 +352,7 @@ impl<N> Fault<N> {
             | Fault::KillProcess { nodes, .. }
             | Fault::Reconfigure { nodes, .. } => vec![nodes],
             Fault::Partition { groups, .. } => groups.iter().collect(),
-            Fault::OneWay { from, to, .. }
+            Fault::OneWay { from, to }
             | Fault::Clog { from, to }
             | Fault::Link { from, to, .. }
             | Fault::Reset { from, to } => vec![from, to],
@@ -381,7 +378,7 @@ impl<N> Fault<N> {
                 Fault::Partition { groups: groups.into_iter().map(rename).collect(), in_flight }
             }
             Fault::Ring(nodes) => Fault::Ring(rename(nodes)),
-            Fault::OneWay { from, to, in_flight } => Fault::OneWay { from: rename(from), to: rename(to), in_flight },
+            Fault::OneWay { from, to } => Fault::OneWay { from: rename(from), to: rename(to) },
             Fault::Isolate(nodes) => Fault::Isolate(rename(nodes)),
             Fault::Clog { from, to } => Fault::Clog { from: rename(from), to: rename(to) },
             Fault::Link { from, to, set } => Fault::Link { from: rename(from), to: rename(to), set },
@@ -433,14 +430,7 @@ impl<N> Fault<N> {
             Fault::Preempt(_) => Some((|effects| effects.preempted, "no thread of a program ran on the nodes")),
             // No counter shows a change of latency or bandwidth.
             Fault::Link { set, .. } if set.latency.is_none() && set.bandwidth.is_none() => Some((
-                |effects| {
-                    effects.lost
-                        + effects.duplicated
-                        + effects.reordered
-                        + effects.corrupted
-                        + effects.queued
-                        + effects.overflowed
-                },
+                |effects| effects.lost + effects.duplicated + effects.reordered + effects.queued + effects.overflowed,
                 "no message was affected",
             )),
             // Nor a change of a disk's latency or bandwidth.

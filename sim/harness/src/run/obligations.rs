@@ -220,7 +220,6 @@ impl Ended<'_> {
             ("crash_states", plan.crash_states.is_some(), STATES_OPENED),
             ("run.failpoints", plan.run.failpoints, "failpoints.fired"),
             ("network.loss", network.loss > 0.0, "net.lost"),
-            ("network.corrupt", network.corrupt > 0.0, "net.corrupted"),
             ("disk.read_error", disk.read_error > 0.0, "disk.read_errors"),
             ("disk.write_error", disk.write_error > 0.0, "disk.write_errors"),
             ("disk.sync_error", disk.sync_error > 0.0, "disk.sync_errors"),

@@ -164,9 +164,9 @@ impl<'a> Prepared<'a> {
     /// Whether links or disks fail at random in the main phase.
     fn has_background_faults(&self) -> bool {
         let (network, disk) = (self.run.plan.network.get_ref(), &self.run.plan.disk);
-        let links = [*network, network.patched(&network.clients)].map(|link| [link.loss, link.corrupt]);
+        let links = [*network, network.patched(&network.clients)].map(|link| link.loss);
         let disks = [disk.read_error, disk.write_error, disk.sync_error, disk.corrupt_read, disk.misdirect];
-        links.as_flattened().iter().chain(&disks).any(|probability| *probability > 0.0)
+        links.iter().chain(&disks).any(|probability| *probability > 0.0)
     }
 
     fn main(&self, ends: u64) {

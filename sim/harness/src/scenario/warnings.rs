@@ -275,7 +275,7 @@ impl Linter<'_, '_> {
             | Fault::Reconfigure { nodes: targets, .. } => {
                 self.client_loss(fault.name(), targets, within);
             }
-            Fault::OneWay { from, to, .. }
+            Fault::OneWay { from, to }
             | Fault::Clog { from, to }
             | Fault::Link { from, to, .. }
             | Fault::Reset { from, to } => {

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use super::counting::{Count, Executed, Request, lan, ms, server, unreliable, with_client};
-use seedbed::fault::{Fault, InFlight};
+use seedbed::fault::Fault;
 use seedbed::net::{LinkConfig, UdpSocket};
 use seedbed::rpc::{self, CallOptions, RpcError, Service};
 use seedbed::{Latency, NodeId, Simulation, Time, node, simulate, task, time};
@@ -49,7 +49,7 @@ fn after_a_timeout_the_request_may_have_been_executed_or_not() {
             |sim, server| {
                 let client = vec![NodeId::new(1)];
                 let (from, to) = if requests_pass { (vec![server], client) } else { (client, vec![server]) };
-                let cut = sim.inject(Fault::OneWay { from, to, in_flight: InFlight::Drop });
+                let cut = sim.inject(Fault::OneWay { from, to });
                 sim.run_for(ms(100));
                 drop(cut);
             },

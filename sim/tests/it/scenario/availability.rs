@@ -46,11 +46,9 @@ fn operations_during_a_fault_are_counted_by_client_also_in_a_frozen_run() {
 #[test]
 fn links_fail_only_in_the_main_phase() {
     let setup = "[[workload]]\nname = 'probe'\nphase = 'setup'\n";
-    for (key, counter) in [("loss", "net.lost"), ("corrupt", "net.corrupted")] {
-        let healed = run(&scenario("", "", &format!("[network]\n{key} = 1.0\n{setup}")), 1, <_>::default());
-        assert_eq!(signature(&healed), None, "{key}");
-        assert!(healed.counters[counter] > 100, "{key}");
-    }
+    let healed = run(&scenario("", "", &format!("[network]\nloss = 1.0\n{setup}")), 1, <_>::default());
+    assert_eq!(signature(&healed), None);
+    assert!(healed.counters["net.lost"] > 100);
 }
 
 #[test]

@@ -252,12 +252,11 @@ fn table() -> Vec<Row> {
         row(Fault::Partition { groups: vec![a(), b()], in_flight: drop }, silence, ["", "a>b b>a", ""]),
         row(Fault::Partition { groups: vec![a(), nodes(&[B, C])], in_flight: drop }, silence, ["", all_of_a, ""]),
         row(Fault::Ring(nodes(&[A, B, C])), silence, ["", "a>b b>c c>a", ""]),
-        row(Fault::OneWay { from: a(), to: b(), in_flight: drop }, silence, ["", "a>b", ""]),
+        row(Fault::OneWay { from: a(), to: b() }, silence, ["", "a>b", ""]),
         row(Fault::Isolate(a()), silence, ["", all_of_a, ""]),
         row(Fault::Isolate(nodes(&[A, B])), silence, ["", "a>b a>c b>a b>c c>a c>b", ""]),
         row(Fault::Clog { from: a(), to: b() }, silence, ["", "a>b", ""]),
         row(link(LinkPatch { loss: Some(1.0), ..patch }), silence, ["", "a>b", ""]),
-        row(link(LinkPatch { corrupt: Some(1.0), ..patch }), silence, ["", "a>b", ""]),
         row(link(LinkPatch { duplicate: Some(0.5), ..patch }), copies, ["none", "copies", "none"]),
         row(link(LinkPatch { reorder: Some(0.5), ..patch }), order, ["in order", "out of order", "in order"]),
         row(
@@ -344,7 +343,7 @@ fn the_table_has_every_fault_and_every_property_of_a_link() {
     let elsewhere = ["action", "message", "disk", "disk_stall", "abort_journal", "disk_full", "bit_rot", "bad_sectors"];
     assert_eq!(&covered | &BTreeSet::from(elsewhere), super::native_faults());
     // One property more does not compile here.
-    let LinkPatch { latency: _, loss: _, duplicate: _, reorder: _, reorder_by: _, corrupt: _, bandwidth: _, queue: _ } =
+    let LinkPatch { latency: _, loss: _, duplicate: _, reorder: _, reorder_by: _, bandwidth: _, queue: _ } =
         LinkPatch::default();
     let patched: BTreeSet<String> = table()
         .into_iter()
@@ -353,7 +352,7 @@ fn the_table_has_every_fault_and_every_property_of_a_link() {
             _ => None,
         })
         .collect();
-    assert_eq!(patched.len(), 8, "{patched:?}");
+    assert_eq!(patched.len(), 7, "{patched:?}");
 }
 
 #[test]
@@ -430,7 +429,14 @@ fn what_is_under_way_when_a_partition_begins_is_dropped_or_delivered_as_it_says(
     type Cut = fn(NodeId, NodeId, InFlight) -> Resolved;
     let cuts: [Cut; 2] = [
         |from, to, in_flight| Fault::Partition { groups: vec![vec![from], vec![to]], in_flight },
-        |from, to, in_flight| Fault::OneWay { from: vec![from], to: vec![to], in_flight },
+        |from, to, in_flight| match in_flight {
+            InFlight::Drop => Fault::OneWay { from: vec![from], to: vec![to] },
+            InFlight::Deliver => Fault::Link {
+                from: vec![from],
+                to: vec![to],
+                set: LinkPatch { loss: Some(1.0), ..LinkPatch::default() },
+            },
+        },
     ];
     for cut in cuts {
         // Long, and shorter than what is in progress is in progress.

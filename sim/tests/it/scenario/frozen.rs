@@ -28,7 +28,7 @@ do = { one_of = [
     { one_way = { from = "random(server)", to = "client" } },
     { isolate = "random(all)" },
     { clog = { from = "client", to = "random(server)" } },
-    { link = { from = "server-*", to = "server-*", set = { corrupt = 0.1, latency = { constant = "3ms" } } } },
+    { link = { from = "server-*", to = "server-*", set = { loss = 0.1, latency = { constant = "3ms" } } } },
     { clock = { nodes = "random(server)", offset = { draw = ["-1s", "1s"] } } },
     { clock = { nodes = "random(server)", drift_ppm = { draw = [-300_000, 300_000] } } },
     { kill = "random(server)" },
@@ -393,7 +393,7 @@ name = "after-while"
 after = "while-every"
 times = 12
 for = "15ms"
-do = { one_way = { from = "server-0", to = "all", in_flight = "deliver" } }
+do = { one_way = { from = "server-0", to = "all" } }
 [[fault]]
 name = "by-the-operator"
 when = { event = "toy.poked" }

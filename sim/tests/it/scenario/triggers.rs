@@ -378,7 +378,7 @@ type Row = (&'static str, Look, [&'static str; 3]);
 
 const ALL_OF_0: &str = "0>1 0>2 1>0 2>0";
 
-const FAULTS: [Row; 42] = [
+const FAULTS: [Row; 40] = [
     ("crash = \"gauge-0\"", silence, ["", ALL_OF_0, ""]),
     ("crash = \"gauge-0\"", boots_after_loss, ["", "", "2:1:kept"]),
     ("crash = \"zone-1\"", silence, ["", "0>1 1>0 1>2 2>1", ""]),
@@ -404,7 +404,6 @@ const FAULTS: [Row; 42] = [
     ("action = { name = \"grow\", args = { by = 2 } }", acted, ["false", "true", "false"]),
     ("failpoints = \"gauge.*\"", fired, ["false", "true", "false"]),
     ("link = { from = \"gauge-0\", to = \"gauge-1\", set = { loss = 1.0 } }", silence, ["", "0>1", ""]),
-    ("link = { from = \"gauge-0\", to = \"gauge-1\", set = { corrupt = 1.0 } }", silence, ["", "0>1", ""]),
     ("link = { from = \"gauge-0\", to = \"gauge-1\", set = { duplicate = 0.5 } }", copies, ["none", "copies", "none"]),
     (
         "link = { from = \"gauge-0\", to = \"gauge-1\", set = { reorder = 0.5, reorder_by = \"60ms\" } }",

@@ -84,9 +84,9 @@ fn a_stream_is_intact_under_each_fault_of_the_network() {
     let lan = LinkConfig::default();
     let narrow = LinkConfig { bandwidth: Rate::from_bytes_per_second(1 << 20), queue: Size::from_bytes(20_000), ..lan };
     let far = LinkConfig { latency: Latency::Constant(Time::new(ms(300))), order: Order::Fifo, ..lan };
-    let all = LinkConfig { loss: 0.05, duplicate: 0.1, reorder: 0.1, corrupt: 0.05, ..narrow };
+    let all = LinkConfig { loss: 0.1, duplicate: 0.1, reorder: 0.1, ..narrow };
     let cut: Strike = |a, b| Fault::Partition { groups: vec![vec![a], vec![b]], in_flight: InFlight::Drop };
-    let one_way: Strike = |a, b| Fault::OneWay { from: vec![b], to: vec![a], in_flight: InFlight::Drop };
+    let one_way: Strike = |a, b| Fault::OneWay { from: vec![b], to: vec![a] };
     let clog: Strike = |a, b| Fault::Clog { from: vec![a], to: vec![b] };
     // The effect that shows that the fault bites, and whether it makes TCP retransmit.
     let cases = [
@@ -96,7 +96,6 @@ fn a_stream_is_intact_under_each_fault_of_the_network() {
         (lan, Some((|_, b| Fault::Pause(vec![b])) as Strike), "cpu.stalled", false),
         (LinkConfig { loss: 0.1, ..lan }, None, "net.lost", true),
         (LinkConfig { reorder: 0.3, ..lan }, None, "net.reordered", true),
-        (LinkConfig { corrupt: 0.1, ..lan }, None, "net.corrupted", true),
         (narrow, None, "net.overflowed", true),
         (lan, Some(cut), "net.partitioned", true),
         (lan, Some(one_way), "net.partitioned", true),

@@ -14,7 +14,7 @@ use primary_backup::messages::{Answer, Call, PORT, Service, VIEW_PORT, ViewReply
 use primary_backup::store::Request;
 use primary_backup::view::{FAILURE_TIMEOUT, PING};
 use primary_backup::{server, view_service};
-use seedbed::fault::{Fault, InFlight};
+use seedbed::fault::Fault;
 use seedbed::models::{KvOp, KvRet};
 use seedbed::net::LinkConfig;
 use seedbed::{Job, NodeId, Simulated, node, rand, rpc, time};
@@ -303,7 +303,7 @@ mod at_most_once {
             get(client, "a").await
         });
         lab.sim.run_for(ms(50));
-        let mute = Fault::OneWay { from: vec![primary], to: vec![job.node()], in_flight: InFlight::Drop };
+        let mute = Fault::OneWay { from: vec![primary], to: vec![job.node()] };
         let mute = lab.sim.inject(mute);
         lab.sim.run_for(ms(100));
         lab.sim.crash(primary);
@@ -324,7 +324,7 @@ mod at_most_once {
         });
         lab.sim.run_for(ms(50));
         let primary = lab.servers[0];
-        let mute = Fault::OneWay { from: vec![primary], to: vec![job.node()], in_flight: InFlight::Drop };
+        let mute = Fault::OneWay { from: vec![primary], to: vec![job.node()] };
         let mute = lab.sim.inject(mute);
         lab.sim.run_for(ms(100));
         lab.add_server();
@@ -380,7 +380,7 @@ mod fail_put {
     fn put_that_only_the_primary_gets(lab: &mut Lab) -> Option<String> {
         lab.put("a", "1")?;
         let (primary, backup) = lab.settle()?;
-        let cut = Fault::OneWay { from: vec![primary], to: vec![backup], in_flight: InFlight::Drop };
+        let cut = Fault::OneWay { from: vec![primary], to: vec![backup] };
         let cut = lab.sim.inject(cut);
         let job = lab.client(async |client| {
             put(client, "a", "2").await?;

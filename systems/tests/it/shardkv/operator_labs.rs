@@ -1,6 +1,6 @@
 //! The behaviours of parts B and C of the lab of 2025: operators that are cut off, and operators that act at once.
 
-use seedbed::fault::{Fault, InFlight};
+use seedbed::fault::Fault;
 use seedbed::net::LinkConfig;
 use seedbed::{rand, time};
 use shardkv::controller::{Change, Command, Query, Refusal, Reply};
@@ -24,7 +24,7 @@ fn an_operator_that_is_cut_off_leaves_nothing_half_done() {
                     groups::controller_client(&params).command(command, time::now() + PATIENCE).await
                 });
                 let (from, to) = (lab.controller.clone(), vec![job.node()]);
-                let _cut = lab.sim.inject(Fault::OneWay { from, to, in_flight: InFlight::Drop });
+                let _cut = lab.sim.inject(Fault::OneWay { from, to });
                 let has_begun = || {
                     let replicas = lab.replicas.borrow();
                     replicas.values().any(|replica| replica.peek(|state| state.state().config().number) == round + 2)

@@ -15,7 +15,8 @@ use crate::base::{Latency, Phase, Problem, Rate, Size, Time};
 pub struct LinkConfig {
     /// The latency of a datagram.
     pub latency: Latency,
-    /// The probability, from 0 to 1, that a datagram is lost.
+    /// The probability, from 0 to 1, that a datagram is lost. This also stands for corruption, since the receiver
+    /// drops a datagram with a wrong checksum.
     pub loss: f64,
     /// The probability, from 0 to 1, that a datagram arrives twice. The latency of the second copy is drawn separately.
     pub duplicate: f64,
@@ -24,9 +25,6 @@ pub struct LinkConfig {
     pub reorder: f64,
     /// The maximum extra delay of a reordered datagram.
     pub reorder_by: Time,
-    /// The probability, from 0 to 1, that one bit of a datagram is flipped. The receiver detects the error by its
-    /// checksum and drops the datagram.
-    pub corrupt: f64,
     /// The bandwidth of the link. Datagrams wait in a queue while the link is busy. Unlimited by default.
     pub bandwidth: Rate,
     /// The capacity of the link's queue, in bytes. A datagram that does not fit is dropped. This setting applies only
@@ -69,7 +67,6 @@ impl Default for LinkConfig {
             duplicate: 0.0,
             reorder: 0.0,
             reorder_by: Time::from_millis(10),
-            corrupt: 0.0,
             bandwidth: Rate::UNLIMITED,
             queue: Size::from_bytes(256 << 10),
             order: Order::Any,
@@ -84,8 +81,7 @@ impl LinkConfig {
     /// The first invalid setting.
     #[doc(hidden)]
     pub fn problem(&self) -> Option<Problem> {
-        let probabilities =
-            [("loss", self.loss), ("duplicate", self.duplicate), ("reorder", self.reorder), ("corrupt", self.corrupt)];
+        let probabilities = [("loss", self.loss), ("duplicate", self.duplicate), ("reorder", self.reorder)];
         Problem::of_probabilities(&probabilities).or_else(|| self.latency.problem("latency"))
     }
 
@@ -94,7 +90,7 @@ impl LinkConfig {
     pub(crate) fn during(self, phase: Phase) -> LinkConfig {
         match phase {
             Phase::Main => self,
-            Phase::Setup | Phase::Final => LinkConfig { loss: 0.0, duplicate: 0.0, reorder: 0.0, corrupt: 0.0, ..self },
+            Phase::Setup | Phase::Final => LinkConfig { loss: 0.0, duplicate: 0.0, reorder: 0.0, ..self },
         }
     }
 
@@ -106,7 +102,6 @@ impl LinkConfig {
         self.duplicate = patch.duplicate.unwrap_or(self.duplicate);
         self.reorder = patch.reorder.unwrap_or(self.reorder);
         self.reorder_by = patch.reorder_by.unwrap_or(self.reorder_by);
-        self.corrupt = patch.corrupt.unwrap_or(self.corrupt);
         self.bandwidth = patch.bandwidth.unwrap_or(self.bandwidth);
         self.queue = patch.queue.unwrap_or(self.queue);
         self
@@ -132,9 +127,6 @@ pub struct LinkPatch {
     /// The maximum extra delay of a reordered datagram.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reorder_by: Option<Time>,
-    /// The probability, from 0 to 1, that a datagram is corrupted and therefore dropped.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub corrupt: Option<f64>,
     /// The bandwidth of the link.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bandwidth: Option<Rate>,
@@ -153,8 +145,6 @@ impl LinkPatch {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Fate {
     pub lost: bool,
-    /// Which bit to flip, as a fraction of the datagram.
-    pub corrupt: Option<Draw>,
     pub latency: u64,
     pub reordered: bool,
     pub duplicate: Option<u64>,
@@ -175,7 +165,6 @@ pub(crate) struct Link {
     loss: Probability,
     duplicate: Probability,
     reorder: Probability,
-    corrupt: Probability,
     /// With a limited bandwidth: when the last queued datagram will have been transmitted.
     busy_until: u64,
     /// The number of partitions that cut the link.
@@ -214,7 +203,6 @@ impl Link {
             loss: Probability::ZERO,
             duplicate: Probability::ZERO,
             reorder: Probability::ZERO,
-            corrupt: Probability::ZERO,
             busy_until: 0,
             cut: 0,
             severed: 0,
@@ -271,7 +259,6 @@ impl Link {
         self.loss = Probability::new(config.loss);
         self.duplicate = Probability::new(config.duplicate);
         self.reorder = Probability::new(config.reorder);
-        self.corrupt = Probability::new(config.corrupt);
     }
 
     /// Queues a datagram on a link of limited bandwidth. Returns the time until it is transmitted, and the queueing
@@ -304,7 +291,6 @@ impl Link {
         }
         Fate {
             lost: !self.loss.is_zero() && draw(3).chance(self.loss),
-            corrupt: (!self.corrupt.is_zero() && draw(4).chance(self.corrupt)).then(|| draw(5)),
             latency,
             reordered,
             duplicate: (!self.duplicate.is_zero() && draw(6).chance(self.duplicate))
@@ -323,17 +309,16 @@ mod tests {
     fn switching_one_fault_on_leaves_every_other_decision_as_it_was() {
         let key = Seed(1).key(Purpose::Link, "a->b");
         let plain = LinkConfig::default();
-        let faulty = LinkConfig { loss: 0.3, duplicate: 0.5, corrupt: 0.2, ..plain };
+        let faulty = LinkConfig { loss: 0.3, duplicate: 0.5, ..plain };
         let (mut a, mut b) = (Link::new(key, plain), Link::new(key, faulty));
-        let (mut lost, mut duplicated, mut corrupted) = (0, 0, 0);
+        let (mut lost, mut duplicated) = (0, 0);
         for _ in 0..1_000 {
             let (plain, faulty) = (a.next_fate(), b.next_fate());
             assert_eq!((plain.latency, plain.order), (faulty.latency, faulty.order));
             lost += u32::from(faulty.lost);
             duplicated += u32::from(faulty.duplicate.is_some());
-            corrupted += u32::from(faulty.corrupt.is_some());
         }
-        assert!((250..350).contains(&lost) && (450..550).contains(&duplicated) && (150..250).contains(&corrupted));
+        assert!((250..350).contains(&lost) && (450..550).contains(&duplicated));
     }
 
     #[test]

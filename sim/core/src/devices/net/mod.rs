@@ -61,7 +61,7 @@ pub(crate) struct Message {
     pub payload: Vec<u8>,
     /// The addresses of a datagram of a program, and of the answer to one. A segment has its own in the payload.
     pub header: Option<Box<IpHeader>>,
-    /// The hash of the payload as it was sent.
+    /// The hash of the payload, for the digest.
     pub checksum: u64,
     /// The message's number in the trace, if the trace shows it.
     pub number: Option<NonZeroU32>,
@@ -69,8 +69,6 @@ pub(crate) struct Message {
     pub message_type: Option<MessageType>,
     /// Whether a trigger has seen its delivery.
     pub was_announced: bool,
-    /// Whether a bit was flipped in flight. Only then the checksum needs verifying.
-    is_altered: bool,
     /// Whether the message counts in [`Link::backlog`].
     was_held: bool,
     /// The sender's incarnation: a message on loopback does not outlive it.
@@ -92,7 +90,6 @@ impl Message {
             number: None,
             message_type: None,
             was_announced: false,
-            is_altered: false,
             was_held: false,
             incarnation,
             severed: 0,
@@ -137,8 +134,8 @@ pub(crate) enum Loss {
     Partition,
     Random,
     QueueFull,
-    Checksum,
-    NodeDown,
+    // The numbers enter the digests, so they stay as they are when a reason is removed.
+    NodeDown = 4,
     NotBound,
     OldIncarnation,
     BufferFull,
@@ -152,7 +149,6 @@ impl Loss {
             Loss::Partition => "partitioned",
             Loss::Random => "lost",
             Loss::QueueFull => "queue full",
-            Loss::Checksum => "corrupted",
             Loss::NodeDown => "node down",
             Loss::NotBound => "port not bound",
             Loss::OldIncarnation => "from an earlier incarnation",
@@ -167,7 +163,6 @@ impl Loss {
             Loss::Partition => &mut effects.partitioned,
             Loss::Random | Loss::Fault => &mut effects.lost,
             Loss::QueueFull => &mut effects.overflowed,
-            Loss::Checksum => &mut effects.corrupted,
             Loss::NodeDown => &mut effects.node_down,
             Loss::NotBound => &mut effects.not_bound,
             Loss::OldIncarnation => &mut effects.old_incarnation,
@@ -333,11 +328,6 @@ impl Net {
             let (at, order) = link.arrival(departure.saturating_add(latency), fate.order.again());
             schedule(at, order, self.messages.insert(message.clone()));
         }
-        if let Some(draw) = fate.corrupt.filter(|_| !message.payload.is_empty()) {
-            let bit = draw.below(message.payload.len() as u64 * 8);
-            message.payload[(bit / 8) as usize] ^= 1 << (bit % 8);
-            message.is_altered = true;
-        }
         schedule(at, order, self.messages.insert(message));
         Ok(())
     }
@@ -370,12 +360,10 @@ impl Net {
             }
         }
         message.was_held = false;
-        let is_corrupt = || message.is_altered && hash_bytes(&message.payload) != message.checksum;
         let loss = match incarnation_of(to) {
-            _ if message.packet.is_for_machine() && !is_corrupt() => return Arrival::AtMachine(message),
+            _ if message.packet.is_for_machine() => return Arrival::AtMachine(message),
             None => Loss::NodeDown,
             Some(incarnation) if from == to && incarnation != message.incarnation => Loss::OldIncarnation,
-            _ if is_corrupt() => Loss::Checksum,
             _ => return Arrival::Delivered(message),
         };
         Arrival::Lost(message, loss)

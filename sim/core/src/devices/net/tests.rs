@@ -35,14 +35,6 @@ fn the_links_of_a_client_have_their_own_settings_in_each_phase() {
 }
 
 #[test]
-fn a_corrupted_message_is_dropped_and_its_duplicate_arrives() {
-    let mut net = net(LinkConfig { duplicate: 1.0, corrupt: 1.0, ..LinkConfig::default() });
-    let copies = send(&mut net, B).unwrap();
-    assert!(matches!(net.arrive(copies[0].1, |_| Some(1)), Arrival::Delivered(message) if message.payload == b"ping"));
-    assert!(matches!(net.arrive(copies[1].1, |_| Some(1)), Arrival::Lost(_, Loss::Checksum)));
-}
-
-#[test]
 fn a_partition_drops_new_messages_and_those_that_a_clog_holds() {
     let mut net = net(LinkConfig::default());
     let (_, id) = send(&mut net, B).unwrap()[0];

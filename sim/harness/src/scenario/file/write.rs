@@ -342,7 +342,7 @@ do = { crash = "self" }
 every = { draw = ["1s", "2s"] }
 do.one_of = [
   { pause = "leader" },
-  { one_way = { from = "leader", to = "client", in_flight = "drop" } },
+  { one_way = { from = "leader", to = "client" } },
 ]
 
 [expect]

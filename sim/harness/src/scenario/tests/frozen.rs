@@ -26,7 +26,7 @@ fn faults() -> Vec<FrozenFault> {
         Fault::Pause(one()),
         Fault::Partition { groups: vec![one(), two(), Vec::new()], in_flight: InFlight::Deliver },
         Fault::Ring(vec!["server-2".to_owned(), "server-0".to_owned(), "server-1".to_owned()]),
-        Fault::OneWay { from: one(), to: two(), in_flight: InFlight::Drop },
+        Fault::OneWay { from: one(), to: two() },
         Fault::Isolate(one()),
         Fault::Clog { from: one(), to: two() },
         Fault::Link { from: one(), to: two(), set: LinkPatch { latency, loss: Some(0.1), ..LinkPatch::default() } },

@@ -180,7 +180,7 @@ mod tests {
     use std::rc::Rc;
 
     use seedbed::Sim;
-    use seedbed::fault::{Fault, InFlight};
+    use seedbed::fault::Fault;
 
     use super::*;
 
@@ -223,7 +223,7 @@ mod tests {
     #[seedbed::test(seeds = 10)]
     fn both_ends_learn_of_a_loss_in_one_direction(sim: &Sim) {
         let seen = events(sim, || {
-            let cut = sim.inject(Fault::OneWay { from: vec![A], to: vec![B], in_flight: InFlight::Deliver });
+            let cut = sim.inject(Fault::OneWay { from: vec![A], to: vec![B] });
             sim.run_for(3 * TIMEOUT);
             drop(cut);
         });

@@ -3,7 +3,7 @@
 //! Messages take a millisecond, and so does a write. What a change of the protocol does to it shows in the snapshot's
 //! diff.
 
-use seedbed::fault::{Fault, InFlight};
+use seedbed::fault::Fault;
 use seedbed::time;
 use testkit::experiments::transcribe;
 
@@ -28,7 +28,7 @@ fn an_append_is_sent_again_and_executed_once() {
         lab.sleep(ms(20))?;
         lab.say("what the leader says does not reach the client any more");
         let (from, to) = (vec![lab.servers[leader]], vec![job.node()]);
-        let unheard = lab.sim.inject(Fault::OneWay { from, to, in_flight: InFlight::Drop });
+        let unheard = lab.sim.inject(Fault::OneWay { from, to });
         let before = executed();
         lab.until(ms(1_000), || executed() > before)?;
         lab.say("the leader crashes");
