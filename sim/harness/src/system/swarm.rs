@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 ///
 /// A scenario with the table `[swarm]` injects a different subset of these faults in each run. The technique is
 /// described in Groce et al., "Swarm Testing", ISSTA 2012. [`System::swarm`](crate::System::swarm) returns the system's
-/// own declaration. The keys of `[swarm]` are the fields of this struct, and override that declaration.
+/// own declaration. The keys of `[swarm]` are fields of this struct, and override that declaration.
 ///
 /// ```
 /// use seedbed::system::Swarm;
@@ -57,12 +57,15 @@ pub struct Swarm {
     pub drift_ppm: u32,
     /// The maximum offset of a wall clock, in either direction.
     pub clock_offset: Time,
-    /// Whether some runs enable the system's failpoints.
+    /// Whether some runs enable the system's failpoints. A scenario overrides this with `failpoints` in `[run]`.
+    #[serde(skip)]
     pub failpoints: bool,
     /// Whether some runs enumerate the crash states of the nodes that survive `crashes`.
     pub crash_states: bool,
     /// The candidate workloads for the main phase. Each run uses one of them. By default, half of the runs use the
-    /// workload that the system suggests, and the others any workload that it does not suggest for another phase.
+    /// workload that the system suggests, and the others any workload that it does not suggest for another phase. A
+    /// scenario overrides this with a `[[workload]]`, whose name can be drawn.
+    #[serde(skip)]
     pub workloads: Vec<String>,
     /// The actions that operators may perform, without arguments. The default is all actions of the system.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -256,7 +256,7 @@ fn single_messages_are_left_alone_on_fifo_links_and_without_bad_links() {
 
 #[test]
 fn a_value_that_the_system_refuses_is_not_used() {
-    let plans = plans("", "workloads = ['read']");
+    let plans = plans("", "[[workload]]\nname = 'read'");
     let sizes: BTreeSet<(usize, usize)> = plans.iter().map(params).map(|it| (it.servers, it.quorum)).collect();
     assert!(sizes.iter().all(|(servers, quorum)| quorum <= servers), "{sizes:?}");
     assert!(sizes.contains(&(7, 7)), "a refused value is tried again after the others: {sizes:?}");
@@ -295,7 +295,7 @@ fn each_key_has_its_own_kinds_of_fault() {
         ("drift_ppm", "1000", &["clock"]),
         ("clock_offset", "'1s'", &["clock"]),
         ("actions", "['grow']", &["action"]),
-        ("failpoints", "false", &[]),
+        ("corruption", "false", &[]),
     ] {
         let scenario = Scenario::parse("idle.toml", &text("servers = 5", &only(key, value))).unwrap();
         let kind = |fault: String| fault.split(' ').next().unwrap().to_owned();
@@ -333,8 +333,9 @@ fn some_runs_have_no_faults_and_all_durations_follow_the_timeout() {
     let (usual, slow) = (plans("", "actions = []"), plans("", "actions = []\ntimeout = '3s'"));
     assert!((5..30).contains(&usual.iter().filter(|plan| plan.faults.is_empty()).count()));
     assert!(usual.iter().zip(&slow).all(|(usual, slow)| 3 * usual.run.main.nanos() == slow.run.main.nanos()));
-    let workloads =
-        plans("", "workloads = ['read', 'other']").into_iter().map(|plan| plan.workloads[0].name.to_string());
+    let workloads = plans("", "[[workload]]\nname.one_of = ['read', 'other']")
+        .into_iter()
+        .map(|plan| plan.workloads[0].name.to_string());
     assert_eq!(workloads.collect::<BTreeSet<_>>().len(), 2);
 }
 
@@ -388,7 +389,6 @@ fn errors_are_reported_once_at_their_keys() {
         "wipes = 'sevrer'",
         "timeout = '0s'",
         "drift_ppm = 300_000",
-        "workloads = ['raed']",
         "actions = ['grwo']",
     ];
     insta::assert_snapshot!(invalid.map(|swarm| findings(swarm).to_string()).join("\n"));

@@ -97,7 +97,8 @@ impl<'a> Generator<'a> {
             declared.extend(toml::toml! { crashes = false partitions = false crash_states = false });
         }
         declared.extend(given);
-        let swarm: Swarm = declared.try_into().ok()?;
+        let Swarm { failpoints, workloads, .. } = instance.swarm().clone();
+        let swarm = Swarm { failpoints, workloads, ..declared.try_into().ok()? };
         let timers = timers::of(swarm.timeout, &instance.params());
         let mut subject = Subject { description, instance: instance.as_ref(), nodes: instance.nodes(), swarm, timers };
         self.validate(&subject)?;
