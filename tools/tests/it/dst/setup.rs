@@ -27,12 +27,13 @@ fn a_disk_begins_with_files_directories_and_copies_that_survive_a_power_loss() {
     let host = tempfile::tempdir().unwrap();
     fs::create_dir(host.path().join("inner")).unwrap();
     fs::write(host.path().join("inner/file"), "copied").unwrap();
+    fs::write(host.path().join("bytes"), [0, 0xff]).unwrap();
     let disk = format!(
         "files.'/a/id' = {{ text = '{{index}} of {{nodes}}', writable = true }}\nfiles.'/b/c' = {{}}\n\
-         files.'/bytes' = {{ base64 = 'AP8=', writable = true }}\nfiles.'/d' = {{ host = '{}', writable = true }}",
+         files.'/d' = {{ host = '{}', writable = true }}",
         host.path().display()
     );
-    let line = "echo $(cat /a/id /d/inner/file; od -An -tx1 /bytes; ls /b; touch /a/id /d/inner/file /d/new 2>&1).";
+    let line = "echo $(cat /a/id /d/inner/file; od -An -tx1 /d/bytes; ls /b; touch /a/id /d/inner/file /d/new 2>&1).";
     let crash = "[[fault]]\nat = '0s'\nfor = '1ms'\ndo.crash = 'server-1'\n";
     let log = log(&(servers("", line, &disk) + crash), 1);
     assert_has(log.lines().rfind(|line| line.contains("copied")).unwrap(), &["1 of server-0,server-1copied 00 ff c."]);
@@ -42,12 +43,9 @@ fn a_disk_begins_with_files_directories_and_copies_that_survive_a_power_loss() {
 fn files_are_read_only_unless_they_are_writable() {
     let host = tempfile::NamedTempFile::new().unwrap();
     fs::write(&host, "mounted").unwrap();
-    let files = format!(
-        "files = {{ '/a' = 'short', '/b'.text = 'long', '/c'.base64 = 'AP8=', '/d'.host = '{}' }}",
-        host.path().display()
-    );
-    let line = "echo $(cat /a /b /d; od -An -tx1 /c; for f in /a /b /c /d; do true 2>&- >>$f || echo no; done).";
-    assert_has(&log(&servers("", line, &files), 1), &["shortlongmounted 00 ff no no no no."]);
+    let files = format!("files = {{ '/a' = 'short', '/b'.text = 'long', '/d'.host = '{}' }}", host.path().display());
+    let line = "echo $(cat /a /b /d; for f in /a /b /d; do true 2>&- >>$f || echo no; done).";
+    assert_has(&log(&servers("", line, &files), 1), &["shortlongmountedno no no."]);
 }
 
 #[test]
@@ -214,7 +212,6 @@ fn an_error_in_the_setup_is_found_without_a_run() {
         ("", "init = ['true', { run = 'true', cached = true }]", "follows one that is not cached"),
         ("", "init.send = 'hello'", "a step of `init` must use `run`"),
         ("", "files.data = {}", "expected an absolute path"),
-        ("", "files.'/x'.base64 = '!'", "expected Base64"),
         ("", "files.'/x'.hst = '/etc'", "expected a string, `{}` for a directory"),
         ("", "files.'/x' = { host = '/no/such/directory', writable = true }", "/no/such/directory"),
     ] {

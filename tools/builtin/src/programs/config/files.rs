@@ -1,6 +1,5 @@
 //! The table `files` of a role: the files and directories with which a node begins.
 
-use base64::prelude::{BASE64_STANDARD as BASE64, Engine};
 use schemars::JsonSchema;
 use seedbed::scenario::Diagnostic;
 use serde::{Deserialize, Serialize};
@@ -8,10 +7,10 @@ use serde::{Deserialize, Serialize};
 use crate::programs::base::template::{Scope, Template};
 
 /// A file or a directory of a node: the text of a read-only file, `{}` for an empty directory on the disk, or a table
-/// with `text`, `include`, `base64` or `host`.
+/// with `text`, `include` or `host`.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged, deny_unknown_fields)]
-#[serde(expecting = "expected a string, `{}` for a directory, or a table with `text`, `include`, `base64` or `host`")]
+#[serde(expecting = "expected a string, `{}` for a directory, or a table with `text`, `include` or `host`")]
 pub(crate) enum Entry {
     ReadOnlyText(Template),
     Text {
@@ -26,13 +25,6 @@ pub(crate) enum Entry {
         // Loading the scenario has added the text to the path.
         #[schemars(with = "String")]
         include: (String, String),
-        /// Whether it is created on a server's disk, where programs can change it and faults affect it.
-        #[serde(default)]
-        writable: bool,
-    },
-    Binary {
-        /// The contents of a binary file, in Base64.
-        base64: String,
         /// Whether it is created on a server's disk, where programs can change it and faults affect it.
         #[serde(default)]
         writable: bool,
@@ -60,10 +52,7 @@ impl Entry {
     pub(crate) fn is_writable(&self) -> bool {
         match *self {
             Entry::ReadOnlyText(_) => false,
-            Entry::Text { writable, .. }
-            | Entry::Included { writable, .. }
-            | Entry::Binary { writable, .. }
-            | Entry::Host { writable, .. } => writable,
+            Entry::Text { writable, .. } | Entry::Included { writable, .. } | Entry::Host { writable, .. } => writable,
             Entry::Directory {} => true,
         }
     }
@@ -74,10 +63,6 @@ impl Entry {
                 Contents::File(text.try_fill(scope, str::to_owned)?.into_bytes())
             }
             Entry::Included { include: (_, text), .. } => Contents::File(text.clone().into_bytes()),
-            Entry::Binary { base64, .. } => {
-                let bytes = BASE64.decode(base64.split_whitespace().collect::<String>());
-                Contents::File(bytes.map_err(|error| Diagnostic::error("expected Base64").label(error.to_string()))?)
-            }
             Entry::Host { host, .. } => Contents::Host(host.clone()),
             Entry::Directory {} => Contents::Directory,
         })

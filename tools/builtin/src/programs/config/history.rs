@@ -6,7 +6,6 @@ use schemars::JsonSchema;
 use seedbed::scenario::{Diagnostic, suggest};
 use serde::{Deserialize, Serialize};
 
-use super::first_set;
 use crate::programs::base::template::{Scope, Template};
 
 /// The model for a client whose output is not a history.
@@ -22,16 +21,13 @@ pub(crate) struct CheckSettings {
     /// The consistency level to check: an isolation level as Elle names it or, for some models, `"eventual"` or
     /// `"bounds"`. The default is the strongest level. It can be a placeholder for a setting.
     level: Option<String>,
-    /// Whether each value has the form `[key value]`, with an independent object for each key. By default, this is
-    /// assumed if the history is unambiguous.
-    independent: Option<bool>,
     /// The initial value, count or elements of each object. For a bank, this is the total balance.
     initial: Option<serde_json::Value>,
 }
 
 impl Default for CheckSettings {
     fn default() -> CheckSettings {
-        CheckSettings { model: "kv".to_owned(), level: None, independent: None, initial: None }
+        CheckSettings { model: "kv".to_owned(), level: None, initial: None }
     }
 }
 
@@ -46,9 +42,9 @@ impl CheckSettings {
         Ok(CheckSettings { level: level.transpose()?, ..self })
     }
 
-    /// The first key that is set and applies only to a history that a program prints.
+    /// The key, if it is set, that applies only to a history that a program prints.
     pub(crate) fn key_of_programs(&self) -> Option<&'static str> {
-        first_set([("history.initial", self.initial.is_some()), ("history.independent", self.independent.is_some())])
+        self.initial.is_some().then_some("history.initial")
     }
 
     pub(crate) fn is_eventual(&self) -> bool {
@@ -56,10 +52,9 @@ impl CheckSettings {
     }
 
     pub(crate) fn options(&self) -> Options {
-        let CheckSettings { level, independent, .. } = self.clone();
         let initial = self.initial.as_ref().and_then(|initial| initial.to_string().parse().ok());
         let model = Model::named(&self.model);
-        Options { model, level, independent, initial, ..Options::default() }
+        Options { model, level: self.level.clone(), initial, ..Options::default() }
     }
 
     /// Checks that the model exists, and that the other keys apply to it.
