@@ -180,9 +180,7 @@ impl Programs {
         let Some(written) = self.role(name) else { return false };
 
         let versions = role.versions.values().map(|command| installed(command));
-        let client_program = role.connect.as_ref().and_then(|connect| connect.run.as_ref());
-        let client_program = client_program.map(|command| installed(command.executable()));
-        let mut executables = versions.chain(role.executable()).chain(client_program);
+        let mut executables = versions.chain(role.executable());
 
         let handshake = role.connect.as_ref().map(|connect| &connect.handshake);
         let mut requests = role.operations.all().chain([&role.init, &role.after_start, &role.dump]).chain(handshake);
@@ -230,10 +228,9 @@ fn may_be_writable(entry: &Value) -> bool {
     is_directory || entry.get("writable").is_some_and(|writable| writable.as_bool() != Some(false))
 }
 
-/// The values in the table of a role that can run commands. `connect` is among them because it has the key `run`, as a
-/// request does.
+/// The values in the table of a role that can run commands.
 fn requests_of(role: &Value) -> impl Iterator<Item = &Value> {
-    let own = ["init", "after_start", "dump", "connect"].into_iter().filter_map(|key| role.get(key));
+    let own = ["init", "after_start", "dump"].into_iter().filter_map(|key| role.get(key));
     let handshake = role.get("connect").and_then(|connect| connect.get("handshake"));
     let operations = entries(role.get("operations")).map(|(_, requests)| requests);
     let health_check = role.get("ready").and_then(|ready| ready.get("check"));

@@ -21,8 +21,7 @@ const KILL: &str = "[[fault]]\nat = '150ms'\nfor = '1ms'\ndo.kill = 'server'\n";
 
 /// A server of lists with further keys, and three clients with further keys and these operations.
 pub(super) fn lists(server: &str, client: &str, operations: &str) -> String {
-    let port =
-        if client.contains("connect.port") || client.contains("connect.run") { "" } else { "connect.port = 7000" };
+    let port = if client.contains("connect.port") { "" } else { "connect.port = 7000" };
     let count = if client.contains("count") { "" } else { "count = 3" };
     format!(
         "{}{server}\n[system.roles.client]\n{count}\n{port}\n{client}\n[system.roles.client.operations]\n{operations}\n\
@@ -276,14 +275,12 @@ fn later_requests_use_the_groups_of_the_handshake_and_of_earlier_replies() {
 }
 
 #[test]
-fn a_command_or_a_program_that_stays_running_takes_the_place_of_a_connection() {
+fn a_command_takes_the_place_of_a_connection() {
     let commands =
         "get = { run = 'cat /{key}', empty = 'No such file' }\nput.run = ['sh', '-c', 'echo $0 >/{key}', '{value}']";
     assert_passes(&lists("", "count = 1", commands));
-    let lines = "get = { send = 'cat /{key}; echo end', ok = 'end' }\nput = { send = 'echo {value} >/{key}; echo end', ok = 'end' }";
-    assert_passes(&lists("", "count = 1\nconnect.run = ['sh']", lines));
     // Each client has a disk of its own.
-    assert_has(&failure(&lists("", "connect.run = ['sh']", lines)), &["linearizable"]);
+    assert_has(&failure(&lists("", "", commands)), &["linearizable"]);
     let error = refusal(&lists("", "count = 1", &commands.replace("cat /", "cta /")));
     assert_has(&error, &["`get` does not work", "exited with code 127", "cta: not found"]);
 }

@@ -234,10 +234,9 @@ async fn work(cx: &Client<Params>, args: &Mixed) {
             }
         }
 
-        // Without a pause, a burst would be used up on a server that is down. And each attempt of a client program
-        // starts a process, which costs as much as a hundred requests.
+        // Without a pause, a burst would be used up on a server that is down.
         broken_connections = if client.driver.session.is_open() { 0 } else { broken_connections + 1 };
-        if broken_connections >= ATTEMPTS_WITHOUT_BACKOFF && (args.burst > 0 || cx.params.connect().run.is_some()) {
+        if broken_connections >= ATTEMPTS_WITHOUT_BACKOFF && args.burst > 0 {
             let limit = BACKOFF.saturating_mul(2_u32.saturating_pow(broken_connections - ATTEMPTS_WITHOUT_BACKOFF));
             time::sleep(rand::duration(Duration::ZERO, limit.min(MAX_BACKOFF))).await;
         }

@@ -1,4 +1,4 @@
-//! The table `connect` of the role `client`: which servers the requests go to, and over which transport.
+//! The table `connect` of the role `client`: which servers the requests go to, and on which port.
 
 use std::time::Duration;
 
@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use super::first_set;
 use super::request::{Place, Request, Requests};
 use crate::programs::base::template::{self, CLIENT, Node, Scope, Values};
-use crate::programs::wire::Command;
 use crate::programs::wire::pattern::ReplyPattern;
 
 /// How the built-in client reaches the servers.
@@ -27,9 +26,6 @@ pub(crate) struct Connect {
     /// The server's TCP port, available as `{port}`.
     #[schemars(range(min = 1))]
     pub port: Option<u16>,
-    /// A long-running client program to use instead of a TCP connection. `send` writes to its standard input, and the
-    /// lines that it prints are the reply.
-    pub run: Option<Command>,
     /// Requests that are sent at the start of each connection. If a reply matches a group named `host`, the client
     /// reconnects to that server.
     #[serde(skip_serializing_if = "Requests::is_empty")]
@@ -60,7 +56,6 @@ impl Default for Connect {
             server: None,
             leader_only: false,
             port: None,
-            run: None,
             handshake: Requests::default(),
             redirect: None,
             fail: None,
@@ -96,9 +91,6 @@ impl Connect {
         let at = |key: &'static str| move |error: Diagnostic| error.key(format!("{table}.{key}"));
         let server = self.servers(scope.nodes).map_err(at("server"))?[0];
         let scope = Scope { values: &Address { node: server, port: self.port }.values(), ..scope };
-        if let Some(command) = &self.run {
-            command.validate(scope).map_err(at("run"))?;
-        }
         for (key, pattern) in [("fail", &self.fail), ("unknown", &self.unknown)] {
             if let Some(pattern) = pattern {
                 pattern.compile(scope).map_err(at(key))?;
@@ -118,7 +110,6 @@ impl Connect {
     /// The first key that is set and has an effect only if requests are sent.
     pub(crate) fn key_of_requests(&self) -> Option<&'static str> {
         first_set([
-            ("connect.run", self.run.is_some()),
             ("connect.handshake", !self.handshake.is_empty()),
             ("connect.redirect", self.redirect.is_some()),
             ("connect.fail", self.fail.is_some()),
@@ -130,14 +121,14 @@ impl Connect {
     pub(crate) fn check_transport(&self, request: &Request) -> Result<(), Diagnostic> {
         let target = request.http.as_ref().and_then(|http| http.as_str().split(' ').nth(1));
         let has_url = target.is_some_and(|target| target.starts_with("http://"));
-        let can_use_http = self.run.is_none() && (self.port.is_some() || has_url);
-        let (key, help) = if request.send.is_some() && self.port.is_none() && self.run.is_none() {
-            ("send", "set `connect.port` or `connect.run` in the role `client`")
-        } else if request.http.is_some() && !can_use_http {
-            ("http", "set `connect.port` in the role `client`, and do not set `connect.run`")
+        let key = if self.port.is_none() && request.send.is_some() {
+            "send"
+        } else if self.port.is_none() && request.http.is_some() && !has_url {
+            "http"
         } else {
             return Ok(());
         };
+        let help = "set `connect.port` in the role `client`";
         Err(Diagnostic::error(format!("`{key}` needs a connection, found none")).key(key).help(help))
     }
 }

@@ -79,8 +79,8 @@ impl<'a> Session<'a> {
         let idle = if is_on_link { self.link().stream.take() } else { None };
         let is_reused = idle.is_some();
         let mut stream = match idle {
-            Some(Stream::Tcp(stream)) => stream,
-            _ => stream::connect(node.id, port, timeout).await.map_err(Problem::NotSent)?,
+            Some(Stream(stream)) => stream,
+            None => stream::connect(node.id, port, timeout).await.map_err(Problem::NotSent)?,
         };
 
         note_request(Some(&node.name), || readable(message.summary().trim_end()));
@@ -104,7 +104,7 @@ impl<'a> Session<'a> {
 
         self.observe(&response.summary());
         if is_on_link && response.keeps_alive && !self.params.has_single_use_connections.get() {
-            self.link().stream = Some(Stream::Tcp(stream));
+            self.link().stream = Some(Stream(stream));
         }
         Ok((response, host))
     }

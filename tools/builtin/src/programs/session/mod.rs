@@ -34,7 +34,7 @@ const SILENCE: Duration = Duration::from_millis(20);
 /// The server to which a session currently sends its requests.
 struct Link<'a> {
     address: Address<'a>,
-    /// The connection or the client program. It is opened by the first request that needs it.
+    /// The connection. It is opened by the first request that needs it.
     stream: Option<Stream>,
     /// The groups of the handshake's replies.
     groups: Values,
@@ -173,9 +173,7 @@ impl<'a> Session<'a> {
         if let Some(f) = &step.call {
             return self.call_step(f, self.timeout_of(step)).await;
         }
-        let Connect { port, run, .. } = self.params.connect();
-        let has_transport = port.is_some() || run.is_some();
-        self.is_local = step.run.is_some() || !has_transport;
+        self.is_local = step.run.is_some() || self.params.connect().port.is_none();
         if !self.is_local {
             return self.request(step, values, Position::First).await;
         }
@@ -279,18 +277,14 @@ impl<'a> Session<'a> {
     }
 
     /// Takes the stream of the link, or opens one.
-    async fn take_stream(&mut self, scope: Scope<'_>) -> Result<Stream, Problem> {
+    async fn take_stream(&mut self) -> Result<Stream, Problem> {
         if let Some(stream) = self.link().stream.take() {
             return Ok(stream);
         }
         let connect = self.params.connect();
-        if let Some(command) = &connect.run {
-            let program = self.params.equip(command.program(scope).terminal(true), self.this);
-            return Ok(Stream::spawn(program));
-        }
         let Address { node, port } = self.link().address;
         let port = port.expect("it has been validated");
-        stream::connect(node.id, port, connect.timeout.duration()).await.map(Stream::Tcp).map_err(Problem::NotSent)
+        stream::connect(node.id, port, connect.timeout.duration()).await.map(Stream).map_err(Problem::NotSent)
     }
 
     /// Sends one request over its transport, and classifies the reply.
@@ -371,14 +365,10 @@ impl<'a> Session<'a> {
         scope: Scope<'_>,
         timeout: Duration,
     ) -> Result<Answer<'a>, Problem> {
-        let connect = self.params.connect();
         let node = self.link().address.node;
         let is_reused = self.link().stream.is_some();
-        let mut stream = self.take_stream(scope).await?;
-        // Without `{host}`, it is unknown which server a client program talks to.
-        let is_server_known =
-            connect.run.as_ref().is_none_or(|command| command.words().iter().any(|word| word.uses("host")));
-        note_request(is_server_known.then_some(&node.name), || readable(text.trim_end()));
+        let mut stream = self.take_stream().await?;
+        note_request(Some(&node.name), || readable(text.trim_end()));
 
         let mut reply = String::new();
         let talk = async {
@@ -399,12 +389,10 @@ impl<'a> Session<'a> {
             self.observe(&reply);
         }
 
-        let is_echo = connect.run.is_some() && is_only_echo(&reply, text);
-        let has_reply = !(reply.is_empty() || is_echo);
         let (meaning, found) = match (found, &request.ok) {
             (Ok(Ok(found)), _) => found,
-            (_, Some(ok)) if has_reply => return Err(mismatch(ok, scope, &reply, &reply)),
-            (Ok(Err(why)), _) if is_reused && connect.run.is_none() => return Err(self.lost_connection(why)),
+            (_, Some(ok)) if !reply.is_empty() => return Err(mismatch(ok, scope, &reply, &reply)),
+            (Ok(Err(why)), _) if is_reused => return Err(self.lost_connection(why)),
             (Ok(Err(why)), _) => return Err(Problem::NoReply(why)),
             (Err(_), _) => return Err(Problem::NoReply(silence(timeout))),
         };
@@ -416,8 +404,7 @@ impl<'a> Session<'a> {
             && let Some(ok) = &request.ok
         {
             reply += &stream.receive_rest(SILENCE).await.text;
-            let by_lines = matches!(stream, Stream::Process(..));
-            extremes = ok.extremes(&reply, by_lines, scope);
+            extremes = ok.extremes(&reply, scope);
         }
         self.link().stream = Some(stream);
         Ok(match self.answer((meaning, found), &matched_part, &reply)? {
@@ -480,12 +467,6 @@ impl<'a> Session<'a> {
 
 fn silence(timeout: Duration) -> String {
     format!("there was no reply within {}", Time::new(timeout))
-}
-
-/// Whether a client program has only repeated its input, as some do before they execute it.
-fn is_only_echo(output: &str, input: &str) -> bool {
-    let rest = output.rsplit_once(input.trim_end_matches(|c: char| !c.is_alphanumeric()));
-    rest.is_some_and(|(_, rest)| !rest.contains(char::is_alphanumeric))
 }
 
 /// The problem of a reply that no pattern matches. The patterns have searched `text`, and messages quote `shown`.

@@ -79,12 +79,11 @@ impl ReplyPattern {
         Some(Match { end: captures.get(0)?.end(), groups })
     }
 
-    /// Returns the [`Extremes`] of a complete reply, or `None` if the pattern does not match it. With `by_lines`, the
-    /// stream can be split only after a line, as the output of a client program is.
-    pub(crate) fn extremes(&self, reply: &str, by_lines: bool, scope: Scope<'_>) -> Option<Extremes> {
+    /// Returns the [`Extremes`] of a complete reply, or `None` if the pattern does not match it.
+    pub(crate) fn extremes(&self, reply: &str, scope: Scope<'_>) -> Option<Extremes> {
         // The cost of trying each offset would grow with the square of the length, so the middle of a long reply is
         // split only after lines.
-        let is_near_an_end = |at: usize| !by_lines && (at < 256 || at + 32 > reply.len());
+        let is_near_an_end = |at: usize| at < 256 || at + 32 > reply.len();
         let ends = reply.char_indices().filter(|(at, c)| *c == '\n' || is_near_an_end(*at));
         let ends = ends.map(|(at, c)| at + c.len_utf8());
         let first = ends.chain([reply.len()]).find_map(|end| self.find(&reply[..end], scope))?;

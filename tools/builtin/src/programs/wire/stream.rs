@@ -1,19 +1,13 @@
-//! A stream of bytes to a server: a TCP connection, or the standard input and output of a client program.
+//! TCP connections to servers, over which text is sent and received.
 
 use std::pin::pin;
 use std::time::Duration;
 
 use seedbed::net::TcpStream;
-use seedbed::program::{Child, Program};
-use seedbed::sync::mpsc;
-use seedbed::{NodeId, net, select, time};
+use seedbed::{NodeId, net, time};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-pub(crate) enum Stream {
-    Tcp(TcpStream),
-    /// The receiver has the lines of standard output and standard error.
-    Process(Child, mpsc::UnboundedReceiver<String>),
-}
+pub(crate) struct Stream(pub TcpStream);
 
 /// The result of [`Stream::receive_rest`].
 pub(crate) struct Rest {
@@ -65,48 +59,19 @@ pub(crate) fn encode(text: &str) -> Vec<u8> {
 }
 
 impl Stream {
-    pub(crate) fn spawn(program: Program) -> Stream {
-        let mut child = program.spawn();
-        let (sender, lines) = mpsc::unbounded_channel();
-        child.watch(move |line, _| _ = sender.send(format!("{line}\n")));
-        Stream::Process(child, lines)
-    }
-
-    /// Writes a request. A program gets it with a final line break.
+    /// Writes a request.
     pub(crate) async fn send(&mut self, text: &str) -> Result<(), String> {
-        match self {
-            Stream::Tcp(stream) => stream.write_all(&encode(text)).await.map_err(|error| error.to_string()),
-            Stream::Process(child, _) => {
-                if !text.is_empty() {
-                    child.write_line(text.strip_suffix('\n').unwrap_or(text));
-                }
-                Ok(())
-            }
-        }
+        self.0.write_all(&encode(text)).await.map_err(|error| error.to_string())
     }
 
-    /// The next part of the reply, with one character for each byte of a connection. An error says how the stream has
-    /// ended. Cancel-safe.
+    /// The next part of the reply, with one character for each byte. An error says how the stream has ended.
+    /// Cancel-safe.
     pub(crate) async fn receive(&mut self) -> Result<String, String> {
-        match self {
-            Stream::Tcp(stream) => {
-                let mut bytes = Vec::with_capacity(1 << 16);
-                match stream.read_buf(&mut bytes).await {
-                    Ok(0) => Err("the server closed the connection".to_owned()),
-                    Ok(_) => Ok(bytes.into_iter().map(char::from).collect()),
-                    Err(error) => Err(error.to_string()),
-                }
-            }
-            Stream::Process(child, lines) => {
-                let end = async {
-                    while child.next_line().await.is_some() {}
-                    child.wait().await
-                };
-                select! {
-                    Some(line) = lines.recv() => Ok(line),
-                    code = end => Err(format!("the client program exited with code {code}")),
-                }
-            }
+        let mut bytes = Vec::with_capacity(1 << 16);
+        match self.0.read_buf(&mut bytes).await {
+            Ok(0) => Err("the server closed the connection".to_owned()),
+            Ok(_) => Ok(bytes.into_iter().map(char::from).collect()),
+            Err(error) => Err(error.to_string()),
         }
     }
 
