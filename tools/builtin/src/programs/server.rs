@@ -131,7 +131,7 @@ pub(crate) async fn serve(params: Rc<Params>) {
     let watcher = watcher(params.clone(), ready_sender);
     match &params.roles[&role].ready {
         Some(Ready::Exit) => return run_job(&params, server, watcher).await,
-        Some(Ready::Check(check)) => _ = task::spawn(setup::check_health(params.clone(), check.clone())),
+        Some(Ready::Check(check)) => _ = task::spawn(setup::check_health(params.clone(), (**check).clone())),
         _ => {}
     }
     server.serve_watched(watcher).await;

@@ -6,7 +6,7 @@ use std::fs;
 use seedbed_tools::Exit;
 
 use super::assert_has;
-use super::programs::{on, start_error};
+use super::programs::{CACHE, on, start_error};
 use super::templates::refusal;
 
 /// Two servers that run a shell line and then sleep, with further keys of `[system]` and of their role.
@@ -237,9 +237,31 @@ fn servers_start_after_their_dependencies_and_a_job_runs_once() {
 }
 
 #[test]
+fn a_health_check_can_be_a_request_with_a_pattern() {
+    let scenario = |ok| {
+        let check =
+            format!(r#"ready.check = {{ send = "*2\r\n$3\r\nGET\r\n$1\r\nk\r\n", ok = '{ok}', timeout = '1s' }}"#);
+        // A reply to the check is no output of the server.
+        let events = "events.miss.line = '-1$'\ninvariants.silent = { event = 'miss', never = true }\n";
+        format!("{events}{CACHE}{check}\n[system.roles.client]\nconnect.port = 6379\n")
+    };
+    log(&scenario("-1"), 1);
+    assert_has(&start_error(&scenario("healthy")), &["has not passed its health check", "$-1"]);
+}
+
+#[test]
+fn a_duration_in_retry_is_the_pause_between_the_attempts() {
+    let step = |retry| format!("{{ run = 'date +second-%S; test -e /tried || ! : >/tried', retry = '{retry}' }}");
+    assert_has(&log(&servers(&format!("setup = {}", step("3s")), "true", ""), 1), &["second-00", "second-03"]);
+    // The last attempt is made before the setup phase ends.
+    assert_has(&log(&servers(&format!("setup = {}", step("1m")), "true", ""), 1), &["second-09"]);
+    assert_has(&log(&servers("", "true", &format!("ready.check = {}", step("3s"))), 1), &["second-03", "second-06"]);
+}
+
+#[test]
 fn a_dependency_that_is_never_ready_is_reported_in_place_of_those_that_wait() {
     let api = role("api", "exec sleep 99", "depends_on.server = 'ready'");
-    let unhealthy = servers("", "true", "ready.check = { run = 'echo sick; false', interval = '4s' }");
+    let unhealthy = servers("", "true", "ready.check = { run = 'echo sick; false', retry = '4s' }");
     assert_has(&start_error(&(unhealthy + &api)), &["server-0 has not passed its health check", "sick"]);
     let failed = servers("", "echo bad schema; exit 3", "ready = 'exit'");
     assert_has(&start_error(&(failed + &api)), &["exited with code 3", "bad schema"]);

@@ -107,7 +107,7 @@ fn each_service_becomes_a_role() {
         hostname = "primary"
         aliases = ["sql", "store"]
         files = { "/data" = {}, "/settings" = { host = "api.env" } }
-        ready.check = { run = "test -e $HOME", interval = "1500ms" }
+        ready.check = { run = "test -e $HOME", retry = "1500ms" }
         [migrate]
         image = "./layout"
         command = "sh"

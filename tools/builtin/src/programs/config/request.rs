@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::fmt;
+use std::time::Duration;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use seedbed::Time;
@@ -47,9 +48,10 @@ pub(crate) struct Request {
     /// For a step: the node on which a command runs, or to which `send` and `http` are directed. For a role, the step
     /// is performed for each of its nodes in turn.
     pub on: Option<String>,
-    /// For a step: whether to repeat it until it succeeds.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub retry: bool,
+    /// For a step: whether to repeat it until it succeeds, or the pause between its attempts. That is 100 ms by
+    /// default, and one second for a health check.
+    #[serde(skip_serializing_if = "Retry::is_off")]
+    pub retry: Retry,
     /// For a step of `setup` or of an action: how often it must succeed. Up to 32 of the requests are under way at a
     /// time. Use it to make a log grow.
     #[schemars(range(min = 1, max = 1_000_000))]
@@ -58,6 +60,36 @@ pub(crate) struct Request {
     /// resulting disk.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub cached: bool,
+}
+
+/// Whether a step is repeated, or after which pause.
+#[derive(Clone, Copy, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged, expecting = "expected `true`, `false` or a duration such as \"1s\"")]
+pub(crate) enum Retry {
+    Switch(bool),
+    After(Time),
+}
+
+impl Default for Retry {
+    fn default() -> Retry {
+        Retry::Switch(false)
+    }
+}
+
+impl Retry {
+    /// Without any pause, a step that fails at once would keep the time from advancing.
+    const MIN_PAUSE: Duration = Duration::from_millis(10);
+
+    pub(crate) fn is_off(&self) -> bool {
+        matches!(self, Retry::Switch(false))
+    }
+
+    pub(crate) fn pause_or(self, default: Duration) -> Duration {
+        match self {
+            Retry::Switch(_) => default,
+            Retry::After(pause) => pause.duration().max(Retry::MIN_PAUSE),
+        }
+    }
 }
 
 /// A request, or a list of them. A string stands for a request with only `run`.
@@ -77,6 +109,7 @@ pub(crate) enum Place {
     Step,
     /// A step of `after_start` or `dump`.
     OnServer,
+    HealthCheck,
     Handshake,
     /// An operation that returns a value.
     Read,
@@ -88,6 +121,11 @@ impl Request {
     /// Whether its text or its body has this placeholder.
     pub(crate) fn uses(&self, word: &str) -> bool {
         self.texts().any(|text| text.uses(word))
+    }
+
+    /// Whether it has none of `run`, `send`, `http` and `call`.
+    pub(crate) fn does_nothing(&self) -> bool {
+        self.run.is_none() && self.send.is_none() && self.http.is_none() && self.call.is_none()
     }
 
     fn texts(&self) -> impl Iterator<Item = &Template> {
@@ -137,7 +175,7 @@ impl Request {
 
     /// The first key that would have no effect, and why.
     fn unused_key(&self, place: Place) -> Option<(&'static str, &'static str)> {
-        let is_step = matches!(place, Place::Init | Place::Step | Place::OnServer);
+        let is_step = matches!(place, Place::Init | Place::Step | Place::OnServer | Place::HealthCheck);
         let has_patterns = self.ok.is_some() || self.fail.is_some();
         let (key, why) = if self.call.is_some() && (self.texts().next().is_some() || has_patterns) {
             ("call", "the client program classifies the reply, so this step needs no text and no pattern")
@@ -161,13 +199,13 @@ impl Request {
             ("on", "it applies only to steps of `setup` or an action")
         } else if self.repeat.is_some() && place != Place::Step {
             ("repeat", "it applies only to steps of `setup` or an action")
-        } else if self.retry && !is_step {
+        } else if !self.retry.is_off() && !is_step {
             ("retry", "it applies only to steps")
-        } else if self.retry && place == Place::OnServer {
+        } else if !self.retry.is_off() && place == Place::OnServer {
             ("retry", "a step of `after_start` or `dump` is always repeated")
         } else if self.cached && place != Place::Init {
             ("cached", "it applies only to steps of `init`")
-        } else if self.cached && (self.ok.is_some() || self.fail.is_some() || self.retry) {
+        } else if self.cached && (self.ok.is_some() || self.fail.is_some() || !self.retry.is_off()) {
             ("cached", "a cached step cannot have `ok`, `fail` or `retry`")
         } else {
             return None;
@@ -182,8 +220,12 @@ impl Request {
         if let Some((key, why)) = self.unused_key(place) {
             return Err(no_effect(key, why).key(key));
         }
-        if self.run.is_none() && self.send.is_none() && self.http.is_none() && self.call.is_none() {
-            return Err(Diagnostic::error("expected `run`, `send`, `http` or `call`, found none"));
+        // The exit code alone decides the health check of an image.
+        let is_of_image = place == Place::HealthCheck && self.ok.is_none() && self.fail.is_none();
+        if self.does_nothing() && !is_of_image {
+            let keys =
+                if place == Place::HealthCheck { "`run`, `send` or `http`" } else { "`run`, `send`, `http` or `call`" };
+            return Err(Diagnostic::error(format!("expected {keys}, found none")));
         }
         connect.check_transport(self)?;
         if let Some(on) = &self.on {
@@ -254,6 +296,12 @@ impl Requests {
             values.extend(groups.into_iter().map(|name| (name, SAMPLE_VALUE.to_owned())));
         }
         Ok(values)
+    }
+}
+
+impl From<Request> for Requests {
+    fn from(request: Request) -> Requests {
+        Requests { all: vec![request], is_list: false }
     }
 }
 

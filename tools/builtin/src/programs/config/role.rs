@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use check::jepsen::Model;
 use schemars::JsonSchema;
-use seedbed::Time;
 use seedbed::program::Executable;
 use seedbed::scenario::Diagnostic;
 use serde::{Deserialize, Serialize};
@@ -15,11 +14,10 @@ use super::events::Pattern;
 use super::files::Entry;
 use super::history::CheckSettings;
 use super::operations::Operations;
-use super::request::Requests;
+use super::request::{Request, Requests};
 use super::suite::Suite;
 use super::{first_set, no_effect};
 use crate::programs::base::template::Template;
-use crate::programs::wire::Command;
 
 /// A role: a set of nodes that run the same program.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
@@ -134,28 +132,11 @@ pub(crate) enum Ready {
     Line(Pattern),
     /// The server is ready when it accepts connections on this TCP port.
     Port(u16),
-    /// The server is ready when a command on its node exits with code 0.
-    Check(HealthCheck),
+    /// The server is ready when this step first succeeds on its node. Without `run`, `send` or `http`, it runs the
+    /// `HEALTHCHECK` of the image.
+    Check(Box<Request>),
     /// The program is a job, such as a migration. It is ready when it has exited with code 0, and does not run again.
     Exit,
-}
-
-/// A command that is repeated until it first succeeds.
-#[derive(Clone, Serialize, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct HealthCheck {
-    /// The command. The default is the `HEALTHCHECK` of the image.
-    pub run: Option<Command>,
-    /// The pause before each attempt.
-    pub interval: Time,
-    /// The time after which an attempt is killed.
-    pub timeout: Time,
-}
-
-impl Default for HealthCheck {
-    fn default() -> HealthCheck {
-        HealthCheck { run: None, interval: Time::from_secs(1), timeout: Time::from_secs(30) }
-    }
 }
 
 /// The executable for a `command`. Its name is the whole command as written, so that two files with the same name in

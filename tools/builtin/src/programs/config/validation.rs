@@ -8,7 +8,7 @@ use super::folds::{Metrics, Use};
 use super::operations::COMMAND;
 use super::params::{BASE, Params};
 use super::request::{Place, Request, Requests};
-use super::role::{HealthCheck, Ready};
+use super::role::Ready;
 use super::{first_set, no_effect};
 use crate::programs::base::template::{self, CLIENT, Node, Scope, Settings, Template, Values};
 
@@ -136,8 +136,13 @@ impl Params {
             check(&format!("env.{name}"), value)?;
         }
 
-        if let Some(Ready::Check(HealthCheck { run: Some(command), .. })) = &role.ready {
-            command.validate(scope).map_err(|error| error.key(format!("{table}.ready.check.run")))?;
+        if let Some(Ready::Check(check)) = &role.ready {
+            Requests::from((**check).clone()).validate(
+                &format!("{table}.ready.check"),
+                Place::HealthCheck,
+                self.connect(),
+                scope,
+            )?;
         }
 
         // A path may have dots, so it cannot be a part of an error's key.

@@ -86,6 +86,9 @@ pub(crate) struct Session<'a> {
     is_local: bool,
     /// Whether the session belongs to the trial. A reply on a stream is then read to its end, for [`Reply::extremes`].
     pub is_trial: bool,
+    /// Whether the session makes a health check. It then takes only the port from `connect`, which describes the
+    /// servers of one role, and its replies cause no events, since they are errors until the server is ready.
+    pub is_health_check: bool,
     /// The factor by which the timeouts for replies are extended.
     pub timeout_factor: u32,
 }
@@ -103,6 +106,7 @@ impl<'a> Session<'a> {
             chosen: None,
             is_local: false,
             is_trial: false,
+            is_health_check: false,
             timeout_factor: 1,
         }
     }
@@ -173,11 +177,12 @@ impl<'a> Session<'a> {
         if let Some(f) = &step.call {
             return self.call_step(f, self.timeout_of(step)).await;
         }
-        self.is_local = step.run.is_some() || self.params.connect().port.is_none();
+        let port = self.params.connect().port.filter(|_| step.run.is_none());
+        self.is_local = port.is_none() || self.is_health_check;
         if !self.is_local {
             return self.request(step, values, Position::First).await;
         }
-        let address = Address { node: self.this, port: None };
+        let address = Address { node: self.this, port };
         self.link = Some(Link { address, stream: None, groups: Values::new() });
         self.request(step, values, Position::Later).await
     }
@@ -416,7 +421,7 @@ impl<'a> Session<'a> {
     /// Shows a reply to the trace, and to the events of the scenario.
     fn observe(&self, reply: &str) {
         note_reply(|| readable(reply.trim_end()));
-        if !self.params.events.is_empty() {
+        if !self.params.events.is_empty() && !self.is_health_check {
             events::observe(&self.params.events, &readable(reply.trim_end()));
         }
     }

@@ -5,18 +5,24 @@ use std::time::Duration;
 
 use seedbed::scenario::Diagnostic;
 use seedbed::system::{fail_as_not_ready, refuse};
-use seedbed::time;
+use seedbed::{Time, time};
 
 use super::{MORE_TIME, init};
 use crate::image::Image;
 use crate::programs::base::template::{Node, Values};
 use crate::programs::config::dependencies::Condition;
 use crate::programs::config::params::{Params, Start};
-use crate::programs::config::role::{HealthCheck, Ready};
+use crate::programs::config::request::Request;
+use crate::programs::config::role::Ready;
+use crate::programs::session::Session;
 use crate::programs::wire::execute;
 use crate::programs::wire::stream::get_accepted;
 
 const POLL: Duration = Duration::from_millis(10);
+
+/// The defaults of a health check: the pause before each attempt, and the time after which one is given up.
+const CHECK_PAUSE: Duration = Duration::from_secs(1);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Waits until each server has been prepared, and is ready if its role says what that means. If one is not, the run
 /// fails and the result is `false`.
@@ -57,17 +63,23 @@ pub(crate) async fn wait_for_dependencies(params: &Params) {
 }
 
 /// Repeats the health check of the running server until it succeeds.
-pub(crate) async fn check_health(params: Rc<Params>, HealthCheck { run, interval, timeout }: HealthCheck) {
+pub(crate) async fn check_health(params: Rc<Params>, mut check: Request) {
     let this = params.this();
-    let of_image = || Some(Image::new(params.roles[&this.role].image.as_ref()?).open().health_check()?.allow_crashes());
-    let Some(program) = run.map(|run| run.program(params.scope(this, &Values::new()))).or_else(of_image) else {
-        let error = Diagnostic::error("expected `run` or an image with a health check, found neither");
+    let timeout = check.timeout.get_or_insert(Time::new(CHECK_TIMEOUT)).duration();
+    let image = params.roles[&this.role].image.as_ref().filter(|_| check.does_nothing());
+    let of_image = image.and_then(|image| Image::new(image).open().health_check());
+    if check.does_nothing() && of_image.is_none() {
+        let error = Diagnostic::error("expected `run`, `send`, `http` or an image with a health check, found none");
         return refuse(error.key(format!("roles.{}.ready.check", this.role)));
-    };
-    let program = params.equip(program, this);
+    }
     while !params.starts.borrow()[&this.id].is_ready {
-        time::sleep(interval.duration().max(POLL)).await;
-        let result = execute(program.clone(), timeout.duration()).await.judge();
+        time::sleep(check.retry.pause_or(CHECK_PAUSE)).await;
+        let mut session = Session::new(&params, Some(this));
+        session.is_health_check = true;
+        let result = match of_image.clone() {
+            Some(program) => execute(params.equip(program.allow_crashes(), this), timeout).await.judge(),
+            None => session.step(&check, &mut Values::new()).await.map(drop),
+        };
         let mut starts = params.starts.borrow_mut();
         let start = starts.entry(this.id).or_default();
         start.is_ready = result.is_ok();

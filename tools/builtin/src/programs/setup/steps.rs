@@ -13,7 +13,7 @@ use super::MORE_TIME;
 use crate::programs::base::template::{CLIENT, Node, Values};
 use crate::programs::base::{PAUSE, record};
 use crate::programs::config::params::Params;
-use crate::programs::config::request::{Request, Requests};
+use crate::programs::config::request::{Request, Requests, Retry};
 use crate::programs::session::Session;
 use crate::programs::wire::Problem;
 
@@ -74,7 +74,7 @@ impl Steps<'_> {
         let this = self.params.this();
         let mut values = Values::new();
         for (index, step) in steps.iter().enumerate() {
-            let step = Request { retry: true, ..step.clone() };
+            let step = Request { retry: Retry::Switch(true), ..step.clone() };
             let runs_on = if step.call.is_some() { self.params.named(CLIENT)[0] } else { this };
             values = self.run_step(&step, runs_on, Some(this), &values).await.map_err(|problem| Failed {
                 error: self.error(&step, this, &problem).key(steps.key(&self.table, index)),
@@ -100,7 +100,7 @@ impl Steps<'_> {
                 Ok(values) => return Ok(values),
                 Err(problem) => problem,
             };
-            if !step.retry {
+            if step.retry.is_off() {
                 return Err(problem);
             }
             if self.deadline.is_some_and(|deadline| time::now() + PAUSE >= deadline) {
@@ -119,7 +119,10 @@ impl Steps<'_> {
                 record::with(|recording| recording.steps[index].setback = setback);
             }
             earlier_problem = Some(problem);
-            time::sleep(PAUSE).await;
+            // A long pause is cut short, so that the last attempt precedes the deadline.
+            let next = time::now() + step.retry.pause_or(PAUSE);
+            let last = self.deadline.map(|deadline| (deadline - PAUSE).max(time::now() + PAUSE));
+            time::sleep_until(last.map_or(next, |last| last.min(next))).await;
         }
     }
 
@@ -150,7 +153,8 @@ impl Steps<'_> {
 
     fn error(&self, step: &Request, node: &Node, problem: &Problem) -> Diagnostic {
         let mut help =
-            if step.retry { MORE_TIME } else { "a step that must wait for a server needs `retry = true`" }.to_owned();
+            if step.retry.is_off() { "a step that must wait for a server needs `retry = true`" } else { MORE_TIME }
+                .to_owned();
         if step.run.is_some() && !self.params.packages.is_empty() {
             help += &format!("\nthe scenario needs the packages {}", self.params.packages.join(" "));
         }

@@ -150,7 +150,7 @@ impl Converter<'_> {
             _ => Vec::from_iter(words.iter().map(|word| literal(word))).into(),
         });
         let interval = health.first_interval().to_string();
-        let mut check = toml! { interval = interval };
+        let mut check = toml! { retry = interval };
         set(&mut check, "run", run);
         set(&mut check, "timeout", unless_zero(health.timeout).map(|it| it.to_string()));
         Some(toml! { check = check }.into())
