@@ -21,7 +21,7 @@ pub struct Restart {
     pub began: Moment,
     /// A time in nanoseconds, since which each server had started anew by then. No earlier request can still arrive.
     pub booted_ns: u64,
-    /// The client's accounts of its commands since the previous restart. They serve only to explain a violation.
+    /// The client's descriptions of its commands since the previous restart. They serve only to explain a violation.
     pub commands: Vec<String>,
     /// The dumps before the restart.
     pub before: Round,

@@ -1,4 +1,4 @@
-//! The standard streams of `dst`, lent to a command inside the simulation.
+//! The standard streams of `dst`, forwarded to a command inside the simulation.
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Write};
@@ -44,9 +44,9 @@ impl Streams {
         flag::register_conditional_default(SIGINT, is_interrupted.clone())?;
         flag::register(SIGINT, is_interrupted.clone())?;
 
-        let (activity, signs) = mpsc::sync_channel(1);
+        let (activity, receiver) = mpsc::sync_channel(1);
         let (console, of_watcher) = (console.clone(), console.clone());
-        thread::spawn(move || report_silence(&signs, &of_watcher));
+        thread::spawn(move || report_silence(&receiver, &of_watcher));
         Ok(Streams { settings: tcgetattr(&files[0]).ok(), files, is_interrupted, activity, console })
     }
 

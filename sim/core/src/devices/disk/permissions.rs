@@ -11,7 +11,7 @@ use super::os_error;
 const S_ISGID: u32 = 0o2000;
 const S_ISVTX: u32 = 0o1000;
 
-/// Who makes a call, and when. The default is native code, which no permission binds.
+/// Who makes a call, and when. The default is native code, which no permission restricts.
 #[derive(Clone, Debug)]
 pub struct Caller {
     /// The node's wall clock, in nanoseconds since 1970.
@@ -68,7 +68,7 @@ impl Caller {
     /// Checks that it may change a name in a directory. `named` is the file that has that name now.
     pub fn may_change_name(&self, directory: Attributes, named: Option<Attributes>) -> io::Result<()> {
         self.may(libc::W_OK | X_OK, directory)?;
-        // The sticky bit of a directory without an owner, such as `/tmp`, binds everyone.
+        // The sticky bit of a directory without an owner, such as `/tmp`, restricts everyone.
         let is_bound = directory.mode & S_ISVTX != 0 && directory.owner.is_none_or(|it| it.user != self.ids.user);
         if is_bound && named.is_some_and(|file| !self.acts_as_owner(file)) {
             return Err(os_error(libc::EPERM));

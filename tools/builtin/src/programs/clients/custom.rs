@@ -30,13 +30,13 @@ impl Debug for Custom {
 }
 
 impl Op for Custom {
-    /// The program's account of what it has done, as JSON.
+    /// The program's description of what it has done: a string as it is, and any other value as JSON.
     type Ret = String;
     const KINDS: &'static [&'static str] = &["custom"];
 }
 
 impl Invoker<'_> {
-    /// Performs a custom operation, by default with a random seed. Returns the program's account of it.
+    /// Performs a custom operation, by default with a random seed. Returns the program's description of it.
     pub(super) async fn custom(&mut self, name: &str, seed: Option<u32>) -> Result<String, Problem> {
         let index = record::begin_step(format!("the operation `{name}`"), None);
         let call = history::invoke(Custom { name: name.to_owned() });
@@ -50,9 +50,9 @@ impl Invoker<'_> {
         record::with(|recording| recording.steps[index].completion = completion);
         match result {
             Ok(Message { value, .. }) => {
-                let account = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-                call.ok(account.clone());
-                Ok(account)
+                let description = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+                call.ok(description.clone());
+                Ok(description)
             }
             Err(problem) => {
                 call.note_error(&problem);

@@ -57,7 +57,7 @@ pub(super) struct Progress {
     first_seed: Option<u32>,
     /// The position of the next command.
     position: u64,
-    /// The accounts of the commands since the last dumps.
+    /// The descriptions of the commands since the last dumps.
     commands: Vec<String>,
     /// The restart whose second dumps are missing. It has its first ones in their place.
     pending: Option<Restart>,
@@ -117,8 +117,8 @@ async fn perform_next(client: &mut Invoker<'_>, args: &Restarts) -> bool {
     if args.omit.contains(&position) {
         return true;
     }
-    let account = client.custom(COMMAND, Some(first_seed.wrapping_add(position as u32))).await;
-    account.map(|account| client.log.restarts.borrow_mut().commands.push(account)).is_ok()
+    let description = client.custom(COMMAND, Some(first_seed.wrapping_add(position as u32))).await;
+    description.map(|description| client.log.restarts.borrow_mut().commands.push(description)).is_ok()
 }
 
 /// Repeats the dumps until all have succeeded and agree, so that no replica is still catching up.

@@ -20,7 +20,7 @@ impl Clues {
         let mut clues = Vec::from_iter(words.into_iter().filter_map(|word| {
             let with_word = calls.iter().filter(|call| call.texts().iter().any(|text| find(text, word).is_some()));
             let ends = Vec::from_iter(with_word.map(Call::end));
-            // A value may be missing from what the test has seen. A plain word that is missing there is just prose.
+            // A word without digits is taken for prose, unless it occurs in the calls of the failing execution.
             let is_clue = *ends.last()? >= since || word.contains(char::is_numeric);
             is_clue.then(|| (word.to_owned(), word.len().min(12) * (2 * calls.len() / ends.len()).ilog2() as usize))
         }));

@@ -12,7 +12,7 @@
 //! | `selection` | the order of the rules, and the room that each has |
 //! | `groups` | similar events, which share a sentence |
 //! | `faults`, `deliveries`, `operations`, `subjects`, `steps`, `logs`, `threads` | the rules |
-//! | `application`, `episodes`, `calls`, `clues` | the rules for an application, and what they work on |
+//! | `application`, `interactions`, `calls`, `clues` | the rules for an application, and what they work on |
 //! | `inspection` | the command that looks inside the run |
 //! | `opening` | the window and the nodes that the page shows first |
 //! | `sentences`, `values`, `times`, `headline`, `addresses` | the words |
@@ -22,12 +22,12 @@ mod application;
 mod calls;
 mod clues;
 mod deliveries;
-mod episodes;
 mod facts;
 mod faults;
 mod groups;
 mod headline;
 mod inspection;
+mod interactions;
 mod logs;
 pub(super) mod opening;
 mod operations;

@@ -70,9 +70,9 @@ impl Selection<'_, '_> {
     fn add_application(&mut self, application: &Application<'_>) {
         let (facts, witness, suspects) = (self.facts, application.witness(), application.suspects());
         self.add(8, application.events(witness));
-        self.add(14, suspects.iter().take(1).flat_map(|episode| application.events(episode)));
+        self.add(14, suspects.iter().take(1).flat_map(|interaction| application.events(interaction)));
         let suspect = suspects.first().unwrap_or(&witness);
-        self.add(2, application.sequels(suspect));
+        self.add(2, application.delayed_calls(suspect));
         // A run with few faults has probably been shrunk, and needs them all.
         let nearest = application.faults(suspect);
         let count = if nearest.len() <= 6 { nearest.len() } else { 3 };
@@ -83,9 +83,9 @@ impl Selection<'_, '_> {
         if !programs::is_suite_failure(&facts.failure.kind) {
             self.add(6, logs::last(facts));
         }
-        for episode in suspects.iter().skip(1) {
-            // A fragment of an episode would look as if calls were missing.
-            let events = application.events(episode);
+        for interaction in suspects.iter().skip(1) {
+            // A fragment of an interaction would look as if calls were missing.
+            let events = application.events(interaction);
             if self.groups.len() + events.len() <= self.room {
                 self.add(events.len(), events);
             }

@@ -1,6 +1,6 @@
-//! An *episode* is a request of a test, with all that happens until its next one.
+//! An *interaction* is a request of a test, with all that happens until its next one.
 //!
-//! Episodes follow time and not causes, because these do not show which request a thread or a queued job serves.
+//! Interactions follow time and not causes, because these do not show which request a thread or a queued job serves.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -9,22 +9,22 @@ use super::calls::Call;
 use super::facts::Facts;
 use super::groups::shape;
 
-/// How long an episode lasts after its reply, at most. This leaves time for the jobs that it has queued.
+/// How long an interaction lasts after its reply, at most. This leaves time for the jobs that it has queued.
 const AFTERMATH_NS: u64 = 5_000_000_000;
 
 /// Calls are indices into the calls of the run.
-pub(super) struct Episode {
+pub(super) struct Interaction {
     /// The call of the test.
     pub root: usize,
-    /// The calls of the services that end within `events`, apart from routine.
+    /// The calls of the services that end within `events`, apart from polls and logins.
     pub inner: Vec<usize>,
     pub events: Range<usize>,
 }
 
-/// Divides the calls into episodes.
-pub(super) fn of(facts: &Facts<'_>, calls: &[Call]) -> Vec<Episode> {
+/// Divides the calls into interactions.
+pub(super) fn of(facts: &Facts<'_>, calls: &[Call]) -> Vec<Interaction> {
     let records = &facts.run.records[..facts.at];
-    // This leaves out handshakes that succeed, and the farewells of binary protocols.
+    // This leaves out handshakes that succeed, and the closing messages of binary protocols.
     let has_content = |call: &Call| match call.reply {
         Some(_) => !call.request.bytes.is_empty() && (call.texts() != [""; 2] || call.has_failed()),
         None => !call.request.text.is_empty() || !call.request.has_arrived,
@@ -44,19 +44,23 @@ pub(super) fn of(facts: &Facts<'_>, calls: &[Call]) -> Vec<Episode> {
         }
     }
     let logins = &logins - &later;
-    let is_routine = |call: &Call| {
+    let is_poll_or_login = |call: &Call| {
         let is_continued = || calls.iter().any(|next| next.previous.is_some_and(|it| calls[it].end() == call.end()));
         let is_waiting = call.reply.is_none() && polls.iter().any(|poll| poll[0] == call.request.text);
         is_waiting || polls.contains(&call.texts()) || (logins.contains(&shape(&call.request.text)) && is_continued())
     };
-    inner.retain(|call| !is_routine(&calls[*call]));
+    inner.retain(|call| !is_poll_or_login(&calls[*call]));
 
-    let episode = |&root: &usize| {
+    let interaction = |&root: &usize| {
         let call = &calls[root];
         let next = roots.iter().map(|it| calls[*it].request.event).find(|event| *event > call.end());
         let limit = records.partition_point(|it| it.at_ns <= records[call.end()].at_ns + AFTERMATH_NS);
         let events = call.request.event..next.unwrap_or(limit).min(limit);
-        Episode { root, inner: inner.iter().copied().filter(|it| events.contains(&calls[*it].end())).collect(), events }
+        Interaction {
+            root,
+            inner: inner.iter().copied().filter(|it| events.contains(&calls[*it].end())).collect(),
+            events,
+        }
     };
-    roots.iter().map(episode).collect()
+    roots.iter().map(interaction).collect()
 }
