@@ -1,6 +1,7 @@
-// A bank whose `teller` passes each request on to its `ledger`, and repeats it if no reply comes. With any other
-// argument, this is its test: it pays into a new account, and then expects that no account was credited twice.
+// A bank whose `teller` passes each request on to its `ledger`, and repeats it if the reply is missing or late. With
+// any other argument, this is its test: it pays into a new account, and expects that no account was credited twice.
 #include <netdb.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -22,7 +23,12 @@ static int ask(const char *name) {
     int connection = socket(AF_INET, SOCK_STREAM, 0);
     connect(connection, found->ai_addr, found->ai_addrlen);
     write(connection, request, strlen(request));
+    int is_late = !poll(&(struct pollfd){connection, POLLIN}, 1, 100);
     int is_answered = receive(connection, reply);
+    if (is_answered && is_late && !strcmp(name, "ledger")) {
+        write(connection, request, strlen(request));
+        receive(connection, reply);
+    }
     close(connection);
     return is_answered;
 }
@@ -48,9 +54,10 @@ static void serve(void (*handle)(void)) {
     listen(listener, 8);
     for (puts("ready");;) {
         int connection = accept(listener, 0, 0);
-        receive(connection, request);
-        handle();
-        write(connection, reply, strlen(reply));
+        while (receive(connection, request)) {
+            handle();
+            write(connection, reply, strlen(reply));
+        }
         close(connection);
     }
 }

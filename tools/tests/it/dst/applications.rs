@@ -42,6 +42,14 @@ fn a_value_of_the_assertion_leads_to_the_request_that_did_the_damage() {
 }
 
 #[test]
+fn a_retry_on_the_same_connection_is_not_taken_for_a_poll() {
+    let slow = "[[fault]]\nwhen = { sent = 'CREDIT', node = 'teller' }\ndo.pause = 'ledger'\n";
+    let story = on(&format!("{}{slow}", *BANK), "explain FILE 1 --text").expect(Exit::Passed).out;
+    assert!(!story.contains("also led to"), "{story}");
+    assert_eq!(story.matches("teller-0 asks ledger-0 `CREDIT").count(), 2, "{story}");
+}
+
+#[test]
 fn a_failed_connect_is_shown_with_the_former_owner_of_the_address() {
     let faults = "[[fault]]\nat = '0s'\nfor = '1ms'\ndo.readdress = 'ledger'\n\
                   [[fault]]\nat = '0s'\ndo.dns = { nodes = 'teller', answer = 'stale' }\n";

@@ -2,7 +2,7 @@
 //!
 //! Interactions follow time and not causes, because these do not show which request a thread or a queued job serves.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::calls::Call;
@@ -33,21 +33,33 @@ pub(super) fn of(facts: &Facts<'_>, calls: &[Call]) -> Vec<Interaction> {
         .filter(|it| has_content(&calls[*it]))
         .partition(|it| facts.clients.contains(facts.name(calls[*it].caller)));
 
-    // A poll repeats the previous call while the tests are idle. A login occurs only as the first of several requests.
-    let (mut polls, mut logins, mut later) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-    let turn = |call: &Call| roots.partition_point(|root| calls[*root].request.event < call.end());
+    let is_idle = |call: &Call| {
+        let begun = roots.partition_point(|root| calls[*root].request.event < call.request.event);
+        roots[..begun].last().is_none_or(|root| calls[*root].end() < call.request.event)
+    };
+    let requests_before = |call: &Call| roots.partition_point(|root| calls[*root].request.event < call.end());
+    let (mut repetitions, mut continued) = (BTreeMap::<_, usize>::new(), BTreeSet::new());
+    let (mut earlier, mut later) = (BTreeSet::new(), BTreeSet::new());
     for (call, previous) in calls.iter().filter_map(|call| Some((call, &calls[call.previous?]))) {
-        if !previous.request.bytes.is_empty() {
-            polls.extend((call.texts() == previous.texts() && turn(call) == turn(previous)).then(|| call.texts()));
-            logins.insert(shape(&previous.request.text));
-            later.insert(shape(&call.request.text));
+        continued.insert(previous.end());
+        if previous.request.bytes.is_empty() {
+            continue;
         }
+        if call.texts() == previous.texts() && is_idle(call) && requests_before(call) == requests_before(previous) {
+            *repetitions.entry(call.texts()).or_default() += 1;
+        }
+        earlier.insert(shape(&previous.request.text));
+        later.insert(shape(&call.request.text));
     }
-    let logins = &logins - &later;
+
+    // A poll keeps repeating the previous call while the tests are idle. Any other repetition may be the very retry
+    // that has done the damage. A login occurs only as the first of several requests.
+    let polls = BTreeSet::from_iter(repetitions.into_iter().filter(|(_, count)| *count > 1).map(|(texts, _)| texts));
+    let logins = &earlier - &later;
     let is_poll_or_login = |call: &Call| {
-        let is_continued = || calls.iter().any(|next| next.previous.is_some_and(|it| calls[it].end() == call.end()));
         let is_waiting = call.reply.is_none() && polls.iter().any(|poll| poll[0] == call.request.text);
-        is_waiting || polls.contains(&call.texts()) || (logins.contains(&shape(&call.request.text)) && is_continued())
+        let is_login = logins.contains(&shape(&call.request.text)) && continued.contains(&call.end());
+        is_waiting || polls.contains(&call.texts()) || is_login
     };
     inner.retain(|call| !is_poll_or_login(&calls[*call]));
 
