@@ -53,11 +53,23 @@ pub(crate) fn with_subcommand(replay_line: &str, subcommand: &str) -> String {
 }
 
 /// What `dst replay --break-at` shows of a node.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Look {
     Stacks,
     Files,
     Shell,
+}
+
+impl Look {
+    /// What is most worth seeing just before a failure of programs.
+    pub(crate) fn before(kind: &seedbed::FailureKind) -> Look {
+        match kind {
+            kind if kind.is_liveness() || kind.is_deadlock() => Look::Stacks,
+            // A shell would end with the program.
+            seedbed::FailureKind::Program { .. } => Look::Files,
+            _ => Look::Shell,
+        }
+    }
 }
 
 /// Turns the command that replays a run into one that looks inside a node, just before a virtual time.

@@ -104,12 +104,7 @@ impl Failure {
 
     /// The command that looks inside a run of programs just before its failure.
     fn look_inside(&self) -> Option<String> {
-        let look = match &self.kind {
-            kind if kind.is_liveness() || kind.is_deadlock() => Look::Stacks,
-            // A shell would end with the program.
-            FailureKind::Program { .. } => Look::Files,
-            _ => Look::Shell,
-        };
+        let look = Look::before(&self.kind);
         self.shrink().and(Some(text::look_inside(&self.replay, self.at_ns?, self.node.as_ref()?, look)))
     }
 

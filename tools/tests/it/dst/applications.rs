@@ -63,7 +63,8 @@ fn the_suggested_shells_open() {
     for (command, node) in [("sweep FILE --seeds 1", "client-0"), ("explain FILE 0 --text", "ledger-0")] {
         let out = on(&with_lost_reply(), command).out;
         assert_has(suggestion(&out), &[node]);
-        // A shell that cannot start is bad input.
-        on(&with_lost_reply(), &format!("replay FILE 0 {} -c true", suggestion(&out))).expect(Exit::BugFound);
+        let replay =
+            on(&with_lost_reply(), &format!("replay FILE 0 {} -c true", suggestion(&out))).expect(Exit::BugFound);
+        assert_has(&replay.err, &["exited with status 0"]);
     }
 }

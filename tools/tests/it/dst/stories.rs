@@ -266,6 +266,15 @@ fn the_suggested_copy_has_the_data_that_the_power_loss_takes() {
 }
 
 #[test]
+fn the_suggested_copy_follows_the_write_that_has_triggered_the_power_loss() {
+    let scenario = power_loss().replace("at = '100ms'", "when = { syscall_exit = 'write', where.path = '/index' }");
+    let story = story(&scenario);
+    assert_has(&story, &["as the power loss has left them"]);
+    let stacks = suggestion(&story).replace(" --copy-files files", "");
+    assert_has(&on(&scenario, &format!("replay FILE 1 {stacks}")).expect(Exit::BadInput).err, &["the node is down"]);
+}
+
+#[test]
 fn the_suggested_shells_open_on_a_server_if_the_client_is_built_in() {
     let scenario = format!("{CACHE}{REDIS}count = 2\n[[fault]]\nat = '290ms'\nfor = '5ms'\ndo.kill = 'server'\n");
     for command in ["sweep FILE --seeds 1..2", "explain FILE 1 --text"] {

@@ -19,7 +19,8 @@ pub(super) fn suggestion(facts: &Facts<'_>, application: Option<&Application<'_>
     let op = facts.cited.first().map(|op| &facts.history[*op]);
     let server = op.and_then(|op| exchange::server(run, op).or_else(|| exchange::of(run, op).pop()?.server));
 
-    if run.has_programs() && (failure.kind.is_liveness() || failure.kind.is_deadlock()) {
+    let look = Look::before(&failure.kind);
+    if run.has_programs() && look == Look::Stacks {
         let node = match &failure.kind {
             FailureKind::ProgramDeadlock { node, .. } => node.as_str(),
             // The servers precede the clients.
@@ -27,7 +28,7 @@ pub(super) fn suggestion(facts: &Facts<'_>, application: Option<&Application<'_>
         };
         return suggest("see where the threads wait", failure.at_ns, node, Look::Stacks);
     }
-    if let Some(call) = application.map(Application::source) {
+    if let Some(call) = application.filter(|_| look == Look::Shell).map(Application::source) {
         let node = facts.name(if call.reply.is_some() { call.callee } else { call.caller });
         return suggest(
             "open a shell just before the last of these requests",
@@ -43,7 +44,13 @@ pub(super) fn suggestion(facts: &Facts<'_>, application: Option<&Application<'_>
     let losses =
         story.iter().flatten().map(|it| &run.records[*it]).filter(|it| matches!(it.payload, Payload::Unsynced(_)));
     if let Some(loss) = losses.max_by_key(|it| [facts.node, server].contains(&it.node.as_deref())) {
-        return suggest("copy the files just before the power loss", loss.at_ns, loss.node.as_deref()?, Look::Files);
+        // A replay stops before everything of a nanosecond, so it would miss the write that has triggered a crash.
+        let first = &run.records[run.records.partition_point(|it| it.at_ns < loss.at_ns)];
+        let (purpose, at_ns) = match first.kind {
+            Kind::Fault => ("copy the files just before the power loss", loss.at_ns),
+            _ => ("copy the files as the power loss has left them", loss.at_ns + 1),
+        };
+        return suggest(purpose, at_ns, loss.node.as_deref()?, Look::Files);
     }
     if !run.has_programs() || facts.is_of_test() {
         return None;
@@ -58,13 +65,8 @@ pub(super) fn suggestion(facts: &Facts<'_>, application: Option<&Application<'_>
         None => {
             // The built-in client has no shell.
             let node = facts.node.filter(|node| !facts.clients.contains(node)).unwrap_or(run.nodes.first()?);
-            match failure.kind {
-                // A shell would end with the program.
-                FailureKind::Program { .. } => {
-                    suggest("copy the files just before the failure", failure.at_ns, node, Look::Files)
-                }
-                _ => suggest("open a shell just before the failure", failure.at_ns, node, Look::Shell),
-            }
+            let verb = if look == Look::Files { "copy the files" } else { "open a shell" };
+            suggest(&format!("{verb} just before the failure"), failure.at_ns, node, look)
         }
     }
 }
