@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use seedbed::Failure;
 use seedbed::trace::{Kind, Payload, Record};
 
 use super::calls::{self, Call};
@@ -38,8 +39,9 @@ impl<'f> Application<'f> {
     pub(super) fn of(facts: &'f Facts<'f>) -> Option<Application<'f>> {
         let calls = facts.run.has_suite.then(|| calls::of(&facts.run.records[..facts.at]))?;
         let last_execution = facts.events(exchange::is_invocation).next()?;
-        // The assertion follows the names of the node and of the test.
-        let assertion = facts.failure.explanation.splitn(3, ": ").last()?;
+        // The name of a test is a part of the signature, and may have colons itself.
+        let Failure { explanation, signature, .. } = facts.failure;
+        let assertion = explanation.splitn(3 + signature.matches(": ").count(), ": ").last()?;
         let clues = Clues::of(assertion, &calls, last_execution);
         let first_fault = facts.faults().next().map_or(facts.at, |fault| fault.event);
         let interactions = interactions::of(facts, &calls);

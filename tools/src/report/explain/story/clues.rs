@@ -52,14 +52,34 @@ impl Clues {
     }
 }
 
+/// Whether a word ends in an extension such as `.go` or `.java`. Most private domains, such as `.local`, are longer.
 fn is_file(word: &str) -> bool {
-    word.rsplit_once('.').is_some_and(|(_, extension)| extension.chars().all(char::is_alphabetic))
+    word.rsplit_once('.')
+        .is_some_and(|(_, extension)| extension.len() <= 4 && extension.chars().all(char::is_alphabetic))
 }
 
 /// The position of a word that is not part of a longer one. A binary protocol may put a letter right beside a value, so
 /// only a digit continues a long word.
 fn find(text: &str, word: &str) -> Option<usize> {
-    let continues = |c: char| c.is_numeric() || (word.len() < 10 && (c.is_alphabetic() || ".-".contains(c)));
+    let continues = |beyond: &mut dyn Iterator<Item = char>| match beyond.next() {
+        Some(c) if word.len() >= 10 => c.is_numeric(),
+        // A full stop may just end a sentence.
+        Some('.') => beyond.next().is_some_and(char::is_alphanumeric),
+        next => next.is_some_and(|c| c.is_alphanumeric() || c == '-'),
+    };
     let mut positions = text.match_indices(word).map(|(at, _)| at);
-    positions.find(|at| !text[..*at].ends_with(continues) && !text[at + word.len()..].starts_with(continues))
+    positions.find(|at| !continues(&mut text[..*at].chars().rev()) && !continues(&mut text[at + word.len()..].chars()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_is_found_at_the_end_of_a_sentence_but_not_inside_another() {
+        assert_eq!(
+            ["order 47.", "47.5", "1.47", "-47", "a47"].map(|text| find(text, "47")),
+            [Some(6), None, None, None, None]
+        );
+    }
 }
