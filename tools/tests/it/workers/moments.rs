@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
+use std::os::unix::fs::MetadataExt;
 use std::process::{Command, Stdio};
 
 use nix::pty::openpty;
@@ -19,7 +20,7 @@ roles.client = { command = "sh", args = ["-c", "sleep 2; echo late >/late; sleep
 
 [system.roles.server]
 command = "sh"
-args = ["-c", "ln -sfn .. /up; : >>/log; sync; while sleep 1; do echo tick >>/log; done"]
+args = ["-c", "mkdir -p /d; ln -sf /log /d; ln -sfn .. /up; : >>/log; sync; while sleep 1; do echo tick >>/log; done"]
 env = { GREETING = "hello" }
 working_dir = "/usr"
 
@@ -116,6 +117,8 @@ fn a_copy_has_links_as_links_and_the_losses_of_the_run() {
     run(&mut case.replay("--break-at 3700ms --node server-0 --copy-files down"), VERDICT);
     let log = |copy: &str| fs::read(case.0.path().join(copy).join("log")).unwrap();
     assert_eq!(log("before/live"), b"tick\ntick\ntick\n");
+    assert_eq!(log("before/live/d"), log("before/live"));
+    assert_eq!(fs::metadata(case.0.path().join("before/live/d")).unwrap().mode() & 0o777, 0o700);
     assert_ne!(log("before/power-loss"), log("before/live"));
     assert_eq!(log("before/power-loss"), log("down/live"));
     assert_eq!(fs::read_link(case.0.path().join("before/live/up")).unwrap().as_os_str(), "..");

@@ -2,8 +2,8 @@
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
-use std::os::unix::fs::{FileExt, OpenOptionsExt, symlink};
-use std::path::Path;
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, symlink};
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::{fs, io};
 
@@ -26,15 +26,17 @@ impl Disk {
 
 /// Writes the directories, the regular files and the symbolic links of a tree.
 fn write(tree: &Tree<Rc<Inode>>, contents: &dyn Fn(&Inode) -> Pages, root: &Path) -> io::Result<()> {
-    fs::create_dir(root)?;
+    // PostgreSQL refuses a data directory that others can read.
+    let create_dir = |path: &Path| fs::DirBuilder::new().mode(0o700).create(path);
+    create_dir(root)?;
     for path in &tree.directories {
-        fs::create_dir(root.join(on_host(path)?))?;
+        create_dir(&root.join(on_host(path)?))?;
     }
     // All directories exist by now, and nothing replaces an entry. So no path can lead through a symbolic link.
     for (path, inode) in &tree.files {
-        let path = root.join(on_host(path)?);
+        let (depth, path) = (path.matches('/').count(), root.join(on_host(path)?));
         if let Some(target) = &inode.target {
-            symlink(on_host(target)?, path)?;
+            symlink(within_copy(on_host(target)?.into(), depth), path)?;
         } else if inode.metadata().is_file() {
             let mode = inode.attributes.get().mode & 0o777 | 0o600;
             let file = fs::OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?;
@@ -47,6 +49,14 @@ fn write(tree: &Tree<Rc<Inode>>, contents: &dyn Fn(&Inode) -> Pages, root: &Path
         }
     }
     Ok(())
+}
+
+/// The target of a link that lies `depth` directories below the root. An absolute one would lead to the host's files.
+fn within_copy(target: PathBuf, depth: usize) -> PathBuf {
+    match target.strip_prefix("/") {
+        Ok(from_root) => Path::new(".").join("../".repeat(depth)).join(from_root),
+        Err(_) => target,
+    }
 }
 
 /// The bytes of a path. Native code could spell `..` or `/` with escapes, which must not lead out of the copy.
