@@ -6,6 +6,7 @@ pub(crate) mod template;
 
 use std::time::Duration;
 
+use seedbed::system::quiet_time_left;
 use seedbed::time::{self, Instant};
 
 /// The pause between two attempts of anything that is repeated until it succeeds.
@@ -21,6 +22,8 @@ impl Backoff {
     }
 
     pub(crate) async fn wait(&self) {
-        time::sleep(PAUSE.max((time::now() - self.0) / 8)).await;
+        // The pauses shrink again before the liveness bound, so that a server which just meets it does not fail.
+        let limit = quiet_time_left().map_or(Duration::MAX, |left| left / 2);
+        time::sleep(((time::now() - self.0) / 8).min(limit).max(PAUSE)).await;
     }
 }
