@@ -99,14 +99,16 @@ impl Branch<'_> {
         world::now()
     }
 
-    /// Writes the node's disk to two new directories: as its code sees it, and as a power loss would leave it.
+    /// Writes the node's disk to a new directory: to `live` in it as its code sees it, and to `power-loss` as a power
+    /// loss would leave it.
     ///
     /// # Errors
     ///
-    /// Fails if a directory exists, or cannot be written.
-    pub fn copy_files(&self, live: &Path, power_loss: &Path) -> io::Result<()> {
+    /// Fails if the directory exists, or cannot be written.
+    pub fn copy_files(&self, directory: &Path) -> io::Result<()> {
         let _passthrough = Passthrough::begin();
-        world::with(|world| world.disk_of(self.node).export(live, power_loss))
+        std::fs::create_dir(directory)?;
+        world::with(|world| world.disk_of(self.node).export(&directory.join("live"), &directory.join("power-loss")))
     }
 
     /// Returns the stacks of all threads of the node's processes, or its tasks if it has no process.

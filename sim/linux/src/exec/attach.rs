@@ -80,7 +80,7 @@ fn start(command: Vec<String>, attachment: &Rc<Attachment>) -> Result<Rc<Process
         livelock: None,
         allows_panics: true,
         allows_crashes: true,
-        ..inherited.ok_or("the node has not started a program; choose another node, or a later moment")?
+        ..inherited.ok_or("the node has not started a program; choose another node, or a moment after its start")?
     };
     if attachment.with_user(|user| user.terminal_size(0).is_some()) {
         // Few images have a pager, and psql would lose its output to the missing one.

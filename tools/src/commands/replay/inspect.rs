@@ -2,10 +2,10 @@
 //!
 //! This happens in a run of its own, which ends there. So nothing that the user does can change the replay.
 
-use std::fs;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::mpsc;
+use std::{fs, process};
 
 use anyhow::{Context, Result};
 use owo_colors::OwoColorize;
@@ -13,10 +13,13 @@ use seedbed::{Branch, BreakAt, RunError, RunOptions, Stamp};
 
 use super::streams::Streams;
 use super::{ReplayArgs, breakpoint};
-use crate::base::exit::{BadInput, BadScenarios};
+use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::files;
 use crate::catalog::scenarios::Loaded;
 use crate::commands::console::Console;
+use crate::exec::worker::Workers;
+use crate::exec::worker::limits::Limits;
+use crate::exec::worker::watchdog::{Overrun, Watchdog};
 
 /// A node at a moment of a run.
 struct Target<'a> {
@@ -25,6 +28,8 @@ struct Target<'a> {
     options: RunOptions,
     at: &'a BreakAt,
     node: &'a str,
+    /// It watches the run up to the moment.
+    watchdog: Watchdog,
 }
 
 /// Does what the arguments ask for at the moment, if they [ask for anything](ReplayArgs::inspects).
@@ -32,13 +37,21 @@ struct Target<'a> {
 /// # Errors
 ///
 /// If the run does not reach the moment, or the node is not in a state for that.
-pub(super) fn run(args: &ReplayArgs, loaded: &Loaded<'_>, seed: u64, console: &Console) -> Result<()> {
+pub(super) fn run(
+    args: &ReplayArgs,
+    loaded: &Loaded<'_>,
+    seed: u64,
+    console: &Console,
+    workers: Workers,
+) -> Result<()> {
     let Some(at) = args.break_at.as_ref().filter(|_| args.inspects()) else { return Ok(()) };
     let [node] = &args.node[..] else {
         let title = format!("expected one --node to look inside, found {}", args.node.len());
         return Err(BadInput::error(title, "repeat the command for each node, or add --trace to print their events"));
     };
-    let target = Target { loaded, seed, options: args.run_options(), at, node };
+    // With threads in place of workers, the process belongs to somebody else, and has no limits.
+    let watchdog = if workers == Workers::Threads { Watchdog::default() } else { enforce(args.limits.get(), console)? };
+    let target = Target { loaded, seed, options: args.run_options(), at, node, watchdog };
     let text = match &args.copy_files {
         Some(directory) => target.copy_files(directory)?,
         None if args.command.is_empty() => target.visit("show the stacks of", |branch, place| {
@@ -47,6 +60,24 @@ pub(super) fn run(args: &ReplayArgs, loaded: &Loaded<'_>, seed: u64, console: &C
         None => target.run_command(args.command.clone(), console)?,
     };
     if args.json { console.on_stderr().print(&text) } else { console.print(&text) }
+}
+
+/// Ends this process if its run exceeds the limits. A run that hangs cannot be stopped in any other way.
+fn enforce(limits: Limits, console: &Console) -> Result<Watchdog> {
+    let console = console.clone();
+    let end = move |overrun: Option<Overrun>| {
+        let Some(overrun) = overrun else { return };
+        let flag = if overrun == Overrun::Memory { "--memory" } else { "--timeout" };
+        console.say(&format!(
+            "{} the run has exceeded {flag} before the moment of --break-at\n\
+             help: choose an earlier moment, or replay without --break-at to see why\n",
+            "error:".red().bold()
+        ));
+        process::exit(Exit::BadInput as i32);
+    };
+    let watchdog = Watchdog::start(limits.run_time(), limits.memory_bytes(), end)?;
+    watchdog.begin(limits.run_time());
+    Ok(watchdog)
 }
 
 impl Target<'_> {
@@ -59,9 +90,11 @@ impl Target<'_> {
             let title = format!("cannot create `{name}`: {}", error.kind());
             BadInput::error(title, "choose a path in a directory that you can write to")
         })?;
-        let [live, power_loss] = ["live", "power-loss"].map(|name| staged.path().join(name));
+        // Until the moment, only the name is needed. A run that is interrupted then leaves nothing behind.
+        fs::remove_dir(&staged)?;
+        let copy = staged.path().to_owned();
         let place = self.visit("copy the files of", move |branch, place| {
-            branch.copy_files(&live, &power_loss).map_err(|error| error.to_string())?;
+            branch.copy_files(&copy).map_err(|error| format!("cannot write the copy: {error}"))?;
             Ok(place.to_owned())
         })?;
         fs::rename(&staged, directory).with_context(|| format!("cannot create `{name}`"))?;
@@ -87,6 +120,7 @@ impl Target<'_> {
         let (sender, result) = mpsc::channel();
         let node = self.node.to_owned();
         let options = self.options.branch(self.at.clone(), self.node, move |reached| {
+            self.watchdog.end();
             _ = sender.send(reached.map(|branch| {
                 let place = format!("{node} at {}", Stamp(branch.now_ns()));
                 (look(branch, &place), place)

@@ -226,7 +226,7 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
 
     // A command has standard output to itself.
     let console = &if args.command.is_empty() { console.clone() } else { console.on_stderr() };
-    inspect::run(args, &loaded, seed, console)?;
+    inspect::run(args, &loaded, seed, console, workers)?;
 
     let planted = loaded.frozen().map_or(&args.planted.names, |frozen| &frozen.planted);
     let reseed = args.reseed();

@@ -29,6 +29,17 @@ fn a_run_that_is_still_making_progress_is_unknown() {
 }
 
 #[test]
+fn the_run_up_to_a_moment_has_the_same_limits_and_leaves_nothing_behind() {
+    let directory = scenarios(&[("s", SLOW)]);
+    let entries = || fs::read_dir(&directory).unwrap().count();
+    let before = entries();
+    let line = "replay s.toml 0 --timeout 50ms --break-at 1h --node client-0 --copy-files copy";
+    let error = dst(&directory, line).end().expect(2).err.concat();
+    assert!(error.contains("exceeded --timeout"), "{error}");
+    assert_eq!(entries(), before);
+}
+
+#[test]
 fn an_unknown_run_says_how_far_it_got_and_who_used_the_time() {
     let directory = scenarios(&[("s", SLOW), ("check", "seeds = { hang-check = [0] }")]);
     let slow = dst(&directory, "replay s.toml 0 --timeout 200ms").end().expect(4).out;
