@@ -36,6 +36,7 @@ fn pages_for_sockets(family: &str) -> &'static [&'static str] {
 /// The words in the section ERRORS of a page.
 fn errors_in(page: &str) -> Vec<String> {
     let output = Command::new("zcat").arg(format!("/usr/share/man/{page}.gz")).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let text = String::from_utf8(output.stdout).unwrap();
     let section = text.split("\n.SH ").find(|section| section.starts_with("ERRORS")).expect(page);
     section.split(|c: char| !c.is_ascii_alphanumeric()).map(str::to_owned).collect()

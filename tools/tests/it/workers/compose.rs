@@ -52,6 +52,18 @@ fn an_imported_service_gets_its_command_unchanged_and_waits_for_the_health_check
 }
 
 #[test]
+fn the_first_version_of_compose_is_refused() {
+    let project = Project::new();
+    project.write("compose.yaml", "services: {}");
+    project.write("old", "#!/bin/sh\necho 1.29.2");
+    project.shell("install -D old bin/docker && install old bin/docker-compose");
+    assert_has(
+        &project.dst("new scenario compose.yaml app").expect(2).err.concat(),
+        &["in version 2 or later, found neither"],
+    );
+}
+
+#[test]
 fn each_key_that_cannot_be_honoured_is_named_and_nothing_is_written() {
     let project = Project::new();
     let services = json!({

@@ -78,7 +78,7 @@ impl Project {
 
     /// Runs a shell line. A tool that a test executes must be written this way: a concurrent fork could otherwise
     /// inherit its descriptor, and cause `ETXTBSY`.
-    fn shell(&self, line: &str) {
+    pub(super) fn shell(&self, line: &str) {
         assert!(Command::new("sh").args(["-ec", line]).current_dir(&self.0).status().unwrap().success(), "{line}");
     }
 
