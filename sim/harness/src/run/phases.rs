@@ -24,7 +24,7 @@ use super::prepare::Prepared;
 use super::report::ProgramsReport;
 use super::{Scope, snapshots, warnings};
 use crate::scenario::when::prefix_in;
-use crate::scenario::{self, FaultRule, ScenarioError};
+use crate::scenario::{self, Diagnostic, FaultRule, ScenarioError};
 use crate::system;
 
 /// A run whose code under test has been dropped.
@@ -52,6 +52,7 @@ impl<'a> Prepared<'a> {
     /// Runs the phases of an execution.
     pub(super) fn run_phases(mut self, scope: Scope) -> Result<Ended<'a>, ScenarioError> {
         let healed_ns = self.phases(scope)?;
+        self.check_reconfigurations()?;
         if healed_ns.is_some() {
             self.check_functions()?;
         }
@@ -72,6 +73,22 @@ impl<'a> Prepared<'a> {
             return Err(self.run.refusal(problem));
         }
         Ok(healed_ns)
+    }
+
+    /// Reports changes of parameters that are valid alone, but not together. Only the run shows which meet on a node.
+    fn check_reconfigurations(&self) -> Result<(), ScenarioError> {
+        let mut valid = Vec::new();
+        for (rule, with) in self.injector.reconfigurations() {
+            if valid.contains(&with) {
+                continue;
+            }
+            system::check_replaced(self.run.system, self.run.plan.system_params(), &with).map_err(|error| {
+                let title = format!("the fault `{rule}` conflicts with an earlier `reconfigure` of its node: {error}");
+                self.run.refusal(Diagnostic::error(title).help("set the keys that depend on each other in each fault"))
+            })?;
+            valid.push(with);
+        }
+        Ok(())
     }
 
     /// Reports the triggers whose function no program has. That is known only after all programs have been loaded.

@@ -43,3 +43,12 @@ fn settings_that_would_have_no_effect_or_fail_in_the_run_are_reported() {
         assert!(error.contains(expected) && error.contains("kv.toml:"), "{text}: {error}");
     }
 }
+
+#[test]
+fn changes_that_conflict_only_with_each_other_are_reported_by_the_run() {
+    let fault = |with| format!("[[fault]]\nat = '1ms'\ndo.reconfigure = {{ nodes = 'server-0', with.{with} }}\n");
+    let text = format!("system.name = 'kv'\n{}{}", fault("raft.stickiness = false"), fault("reads = 'lease'"));
+    let scenario = Scenario::parse("kv.toml", &text).unwrap();
+    let error = seedbed::run(&*kv::system(), &scenario, 1, seedbed::RunOptions::default()).unwrap_err().to_string();
+    assert!(error.contains("leases need `stickiness = true`"), "{error}");
+}

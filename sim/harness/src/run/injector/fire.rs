@@ -258,7 +258,7 @@ impl SystemHooks for Injector {
     fn reconfigure(&self, node: NodeId, with: &toml::Table) -> Option<RoleMain> {
         overlay(self.parameters.borrow_mut().entry(node).or_default(), with);
         let with = self.parameters_of(node);
-        // Bad values were reported when the scenario was checked.
+        // Bad values were reported when the scenario was checked, and bad combinations are reported after the run.
         self.instance.boot(&self.roster.nodes[node.index()].role, Some(&with)).ok().flatten()
     }
 

@@ -1,6 +1,7 @@
 //! The log of injected faults, for the counters, the report and the frozen file, and the reasons why others were
 //! skipped.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use seedbed_core::base::collections::Set;
@@ -16,8 +17,8 @@ use crate::scenario::counters::counted_as;
 use crate::scenario::freeze::FrozenFault;
 use crate::scenario::plan::{Action, Every, FOREVER_NS};
 use crate::scenario::when::{Edge, Until};
-use crate::system::ObligationKind;
 use crate::system::obligations::Attempts;
+use crate::system::{ObligationKind, overlay};
 
 impl Injector {
     pub(crate) fn add_to(&self, counters: &mut Counters) {
@@ -94,6 +95,19 @@ impl Injector {
     /// The kind and the time of each injected fault.
     pub(crate) fn injections(&self) -> Vec<(&'static str, u64)> {
         self.state.borrow().injected.iter().map(|injected| (injected.fault.name(), injected.at_ns)).collect()
+    }
+
+    /// The parameters that each `reconfigure` has left on each of its nodes, with the name of its rule.
+    pub(crate) fn reconfigurations(&self) -> Vec<(String, toml::Table)> {
+        let (mut of_nodes, mut all) = (BTreeMap::<NodeId, toml::Table>::new(), Vec::new());
+        for injected in &self.state.borrow().injected {
+            let Fault::Reconfigure { nodes, with } = &injected.fault else { continue };
+            for node in nodes {
+                overlay(of_nodes.entry(*node).or_default(), with);
+                all.push((injected.name.clone(), of_nodes[node].clone()));
+            }
+        }
+        all
     }
 
     /// The times at which the faults of a rule were active.
