@@ -41,6 +41,11 @@ impl Segment {
         self.flags & SYN != 0
     }
 
+    /// Returns whether the segment is an RST.
+    pub fn is_reset(&self) -> bool {
+        self.flags & RST != 0
+    }
+
     pub(crate) fn is_bare_ack(&self) -> bool {
         self.flags == ACK && self.len == 0
     }

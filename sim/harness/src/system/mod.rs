@@ -41,6 +41,7 @@ pub use instance::{ClientSlot, Instance};
 pub(crate) use instance::{DynSystem, check_replaced, overlay};
 use manifest::Manifest;
 pub(crate) use manifest::NamedCheck;
+pub use names::TARGET_KEYWORDS;
 pub use obligations::{ObligationKind, note_attempts, note_effects, note_excuse};
 pub use planted::{Planted, PlantedInfo, Search};
 pub use seedbed_core::base::NodeSpec;

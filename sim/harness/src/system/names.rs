@@ -4,8 +4,8 @@ use seedbed_core::base::ZONES;
 
 use super::{Cluster, Description, MAX_NODES};
 
-/// The keywords of targets in scenario files.
-const RESERVED: [&str; 7] = ["all", "rest", "self", "random", "minority", "majority", ZONES];
+/// The keywords of targets in scenario files. No role, group or selector can have such a name.
+pub const TARGET_KEYWORDS: [&str; 7] = ["all", "rest", "self", "random", "minority", "majority", ZONES];
 
 /// The first error in the size or the names of a cluster. A wrong name is a bug of the system.
 pub(super) fn problem(cluster: &Cluster, description: &Description) -> Option<String> {
@@ -37,7 +37,7 @@ pub(super) fn problem(cluster: &Cluster, description: &Description) -> Option<St
     ];
     let mut all: Vec<(&str, &str)> =
         kinds.iter().flat_map(|(kind, names)| names.iter().map(|name| (*name, *kind))).collect();
-    if let Some((name, kind)) = all.iter().find(|(name, _)| RESERVED.contains(name) || is_zone(name)) {
+    if let Some((name, kind)) = all.iter().find(|(name, _)| TARGET_KEYWORDS.contains(name) || is_zone(name)) {
         return Some(format!("`{name}` is the name of {kind}, and is a keyword of scenarios"));
     }
     all.sort_by_key(|(name, _)| *name);

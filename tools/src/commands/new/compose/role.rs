@@ -4,15 +4,13 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use regex_lite::Regex;
+use seedbed::system::TARGET_KEYWORDS;
 use toml::{Table, Value, toml};
 
 use super::findings::Findings;
 use super::project::{Condition, Healthcheck, Other, Project, Service, unless_zero};
 
 pub(super) const CLIENT: &str = "client";
-
-/// The names that have another meaning as the target of a fault.
-const RESERVED: &str = r"^(client|operator|all|rest|self|random|minority|majority|zone|[^a-zA-Z].*)$";
 
 pub(super) struct Converter<'a> {
     pub project: &'a Project,
@@ -184,7 +182,12 @@ fn names_of<'a>(project: &'a Project, name: &'a str) -> BTreeSet<&'a str> {
 /// The role of a service that is a server. `db-0` could also be a node, so it becomes `db_0`.
 pub(super) fn role_name(service: &str) -> String {
     let name = pattern(r"\.|-(\d+)$").replace_all(service, "_$1");
-    pattern(RESERVED).replace(&name, "service_$1").into_owned()
+    let is_reserved = TARGET_KEYWORDS.iter().chain(&[CLIENT, "operator"]).any(|it| *it == name);
+    if is_reserved || !name.starts_with(|c: char| c.is_ascii_alphabetic()) {
+        format!("service_{name}")
+    } else {
+        name.into_owned()
+    }
 }
 
 /// Doubles the braces that a scenario would take for the start of a placeholder or of an escape.

@@ -89,7 +89,8 @@ pub(super) fn of(records: &[Record]) -> Vec<Call> {
             *end = seq.wrapping_add(len);
         } else if record.kind == Kind::Recv && seq.wrapping_add(len) == *end {
             let answer = records.get(event + 1).filter(|next| next.kind == Kind::Send).and_then(Record::message);
-            transfer.has_arrived |= !answer.is_some_and(|it| it.to == from && it.name == "RST");
+            transfer.has_arrived |=
+                !answer.is_some_and(|it| it.to == from && it.segment.is_some_and(|segment| segment.is_reset()));
         }
     }
     for transfer in calls.iter_mut().flat_map(|call| call.reply.iter_mut().chain([&mut call.request])) {
