@@ -72,6 +72,7 @@ pub(crate) fn compare<S: Subject>(subject: &S, few: u64, all: u64) {
         if seed % 8 == 0 {
             let correct = subject.generate(draws);
             assert!(subject.is_legal(&correct), "{name}: the reference rejects {correct:#?}");
+            assert!(!matches!(subject.check(&correct), Validity::Fail), "{name}: the checker rejects {correct:#?}");
         }
         let history = loop {
             let mutations = Vec::from_iter((0..=seed % 3).filter_map(|_| draws.pick(S::MUTATIONS)));
