@@ -27,7 +27,7 @@ fn project(script: &str, mount: &str) -> TempDir {
         files."/app".host = "{mount}"
         [system.roles.client]
         command = "/bin/sh"
-        args = ["-c", "while sleep 0.1; do echo done; done"]
+        args = ["-c", "for n in 1 2 3; do sleep 0.4; echo done; done"]
         history.model = "none"
         [run]
         main = "1s"
