@@ -25,7 +25,7 @@ const RUNNER: [(&str, &str); 2] = [
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TestTarget {
-    /// The name in the form `PACKAGE/KIND/NAME`, such as `mini-redis/test/server`.
+    /// The name in the form `PACKAGE/KIND/NAME`, such as `store/test/server`.
     pub name: String,
     /// The path of the executable.
     pub path: PathBuf,
