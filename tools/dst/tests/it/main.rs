@@ -1,77 +1,16 @@
-//! The `dst` program with the systems of this repository. One test program, because linking takes the time.
+//! The commands over small systems. One test program, because linking takes the time. The tests with the real systems
+//! are in `tools/dst`.
 //!
 //! | module | what |
 //! |---|---|
-//! | [`binary`], [`compare`], [`detection`], [`new`], [`seeds`] | the commands |
-//! | [`clusters`] | sweeps on a real Slurm and a real Kubernetes, which `.ci/run` starts |
-//! | [`exports`] | the history of each system, exported and read back |
-//! | [`github`] | the workflows of GitHub Actions, in an emulator |
-//! | [`minimal`] | shrinking of the planted bugs |
-//! | [`programs`] | the example programs, the presets and the published failures, with what `.ci/run` installs |
-//! | [`reference`] | the pages of the book that are generated from the code |
-//! | [`repository`] | every step of CI and every unit test is run |
-//! | [`schema`] | the schema of scenarios, over all scenario files |
-//! | [`template`] | the tests of the crate that `dst new system` writes |
-//! | [`examples`] | the commands in help texts, READMEs and docs |
-//! | [`book`] | the output, scenarios and code that the README and the book show; links |
+//! | [`dst`] | each command, called as a function |
+//! | [`browser`] | a headless Chromium, for pages |
+//! | [`layers`] | the imports of the source |
+//! | [`workers`] | sweeps in processes, over a system that misbehaves |
 
 #![allow(clippy::disallowed_methods, reason = "the tests start processes, and read and write the host's own files")]
 
-mod binary;
-mod book;
-mod clusters;
-mod compare;
-mod detection;
-mod examples;
-mod exports;
-mod github;
-mod minimal;
-mod new;
-mod programs;
-mod reference;
-mod repository;
-mod schema;
-mod seeds;
-#[path = "../../src/systems.rs"]
-mod systems;
-#[allow(dead_code, reason = "it has a `main`")]
-#[path = "../../../template/main.rs"]
-mod template;
-
-use std::fs;
-use std::path::{Path, PathBuf};
-
-use tempfile::TempDir;
-
-/// The root of the repository.
-fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap()
-}
-
-/// The files with this extension below a directory, in order, without those of builds and of git.
-fn files(directory: &Path, extension: &str) -> Vec<PathBuf> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(directory).unwrap().map(Result::unwrap) {
-        let path = entry.path();
-        if entry.file_type().unwrap().is_dir() && !path.ends_with("target") && !path.ends_with(".git") {
-            found.extend(files(&path, extension));
-        } else if path.extension().is_some_and(|own| own == extension) {
-            found.push(path);
-        }
-    }
-    found.sort();
-    found
-}
-
-/// A directory with copies of the scenarios and the kept runs, for commands that write.
-fn scratch() -> TempDir {
-    let directory = tempfile::tempdir().unwrap();
-    for (name, extension) in [("scenarios", "toml"), ("seeds", "toml"), ("seeds", "lock")] {
-        for file in files(&root().join(name), extension) {
-            let copy = directory.path().join(file.strip_prefix(root()).unwrap());
-            fs::create_dir_all(copy.parent().unwrap()).unwrap();
-            fs::copy(file, copy).unwrap();
-        }
-    }
-    directory
-}
+mod browser;
+mod dst;
+mod layers;
+mod workers;

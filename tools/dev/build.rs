@@ -1,0 +1,34 @@
+//! Stamps the program with its commit, so that `dst merge` can check that all shards come from one build.
+//!
+//! Without git, or outside of a repository, the commit is `unknown`. `-dirty` is appended if a source differs from the
+//! commit. Scenario files do not count: each has its own hash in every summary.
+
+use std::path::Path;
+use std::process::Command;
+
+/// The sources of the program, as pathspecs of git.
+const SOURCES: [&str; 8] =
+    [":/Cargo.*", ":/.cargo", ":/sim", ":/systems", ":/tools", ":/!systems/adapters", ":/!tools/bench", ":/!*/tests/*"];
+
+fn main() {
+    let of_sources = |args: &[&str]| git(&[args, &["--"], &SOURCES].concat());
+    let commit = match (git(&["rev-parse", "HEAD"]), of_sources(&["status", "--porcelain"])) {
+        (Some(commit), Some(changed)) if changed.is_empty() => commit,
+        (Some(commit), _) => format!("{commit}-dirty"),
+        (None, _) => "unknown".to_owned(),
+    };
+    println!("cargo::rustc-env=DST_COMMIT={commit}");
+    // Everything that moves HEAD writes to the reflog. A repository without a reflog still has HEAD.
+    let head = ["logs/HEAD", "HEAD"].map(|file| git(&["rev-parse", "--git-path", file]));
+    for paths in head.into_iter().chain([of_sources(&["ls-files"])]).flatten() {
+        for path in paths.lines().filter(|path| Path::new(path).exists()) {
+            println!("cargo::rerun-if-changed={path}");
+        }
+    }
+}
+
+/// The output of git, if it is installed and succeeds.
+fn git(args: &[&str]) -> Option<String> {
+    let output = Command::new("git").args(args).output().ok().filter(|output| output.status.success())?;
+    Some(String::from_utf8(output.stdout).ok()?.trim().to_owned())
+}
