@@ -1,14 +1,23 @@
 //! Stamps the program with its commit, so that `dst merge` can check that all shards come from one build.
 //!
 //! Without git, or outside of a repository, the commit is `unknown`. `-dirty` is appended if a source differs from the
-//! commit. Scenario files do not count: each has its own hash in every summary.
+//! commit. Of the scenario files, only the embedded presets count: the others have their hashes in every summary.
 
 use std::path::Path;
 use std::process::Command;
 
 /// The sources of the program, as pathspecs of git.
-const SOURCES: [&str; 8] =
-    [":/Cargo.*", ":/.cargo", ":/sim", ":/systems", ":/tools", ":/!systems/adapters", ":/!tools/bench", ":/!*/tests/*"];
+const SOURCES: [&str; 9] = [
+    ":/Cargo.*",
+    ":/.cargo",
+    ":/scenarios/presets",
+    ":/sim",
+    ":/systems",
+    ":/tools",
+    ":/!systems/adapters",
+    ":/!tools/bench",
+    ":/!*/tests/*",
+];
 
 fn main() {
     let of_sources = |args: &[&str]| git(&[args, &["--"], &SOURCES].concat());

@@ -122,7 +122,7 @@ pub(crate) fn assert_in_book(part: &str, table: impl FnOnce() -> String) {
         return;
     }
     // These tests are compiled as a part of `seedbed`, whose directory the path starts from.
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../tools/book/reference/checkers.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tools/book/reference/checkers.md");
     // Tests of several parts rewrite the same page.
     static PAGE: Mutex<()> = Mutex::new(());
     let _alone = PAGE.lock();

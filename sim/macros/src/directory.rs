@@ -155,10 +155,10 @@ mod tests {
 
     #[test]
     fn the_directory_is_the_nearest_with_scenarios() {
-        let found = |directory| find(directory, Path::new("../tests/macros/main.rs"), Path::new("."));
+        let found = |directory| find(directory, Path::new("../seedbed/tests/macros/main.rs"), Path::new("."));
         let files = || vec!["calm.toml".into(), "more/one-crash.toml".into()];
-        assert_eq!(found("scenarios"), Ok(("../tests/macros".into(), files())));
-        assert_eq!(found("tests/macros/scenarios"), Ok(("..".into(), files())));
+        assert_eq!(found("scenarios"), Ok(("../seedbed/tests/macros".into(), files())));
+        assert_eq!(found("tests/macros/scenarios"), Ok(("../seedbed".into(), files())));
         for empty_or_missing in ["src", "no/such/directory"] {
             assert!(found(empty_or_missing).unwrap_err().starts_with("no scenario: expected `*.toml` files"));
         }

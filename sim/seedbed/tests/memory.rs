@@ -64,7 +64,8 @@ fn overwriting_and_renaming_without_a_sync_needs_no_more_memory() {
 #[test]
 fn a_thousand_crashes_of_a_program_leave_nothing() {
     let _alone = ALONE.lock();
-    let path = Executable::cargo(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs"), "subject").prepare().unwrap();
+    let path =
+        Executable::cargo(concat!(env!("CARGO_MANIFEST_DIR"), "/../testing/programs"), "subject").prepare().unwrap();
     crash_a_thousand_times(Program::new(&path).arg("boots"));
 }
 
@@ -101,7 +102,8 @@ fn crash_a_thousand_times(program: Program) {
 #[test]
 fn a_large_mapping_of_a_sparse_file_takes_no_memory() {
     let _alone = ALONE.lock();
-    let path = Executable::cargo(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs"), "subject").prepare().unwrap();
+    let path =
+        Executable::cargo(concat!(env!("CARGO_MANIFEST_DIR"), "/../testing/programs"), "subject").prepare().unwrap();
     // The pages of files in memory are not resident unless they are touched, but they are blocks.
     let in_files = || -> u64 {
         let open = std::fs::read_dir("/proc/self/fd").unwrap().filter_map(|entry| entry.ok()?.path().metadata().ok());

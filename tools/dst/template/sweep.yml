@@ -1,1 +1,1 @@
-../../.github/workflows/sweep.yml
+../../../.github/workflows/sweep.yml

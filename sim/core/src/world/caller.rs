@@ -269,6 +269,6 @@ mod tests {
     fn paths_start_at_the_crate() {
         assert_eq!(short("/home/me/work/systems/src/kv/server.rs"), "systems/src/kv/server.rs");
         assert_eq!(short("systems/src/kv/server.rs"), "systems/src/kv/server.rs");
-        assert_eq!(short("/home/me/src/work/sim/tests/it/net.rs"), "sim/tests/it/net.rs");
+        assert_eq!(short("/home/me/src/work/sim/seedbed/tests/it/net.rs"), "seedbed/tests/it/net.rs");
     }
 }

@@ -22,7 +22,7 @@
 //!
 //! # Contracts
 //!
-//! Each contract has a test with its name in `sim/tests/it/kernel`.
+//! Each contract has a test with its name in `sim/seedbed/tests/it/kernel`.
 //!
 //! - *No user code runs while a kernel structure is borrowed.* Polls, drops, foreign wakers, invariants and selectors
 //!   are all called with the world released; drops are deferred until then.

@@ -28,9 +28,9 @@ fn refused(call: &str, instead: &str, code: fn()) {
     let run = on_a_node(1, code);
     let failure = run.failures.first().expect("the call is refused");
     let text = &failure.explanation;
-    assert_eq!(failure.signature, format!("boundary:{call}:sim/tests/it/boundary.rs"), "{text}");
-    assert!(text.starts_with("server-1, in the task spawned at sim/tests/it/boundary.rs:"), "{text}");
-    assert!(text.contains(" at sim/tests/it/boundary.rs:") && text.contains(instead), "{text}");
+    assert_eq!(failure.signature, format!("boundary:{call}:seedbed/tests/it/boundary.rs"), "{text}");
+    assert!(text.starts_with("server-1, in the task spawned at seedbed/tests/it/boundary.rs:"), "{text}");
+    assert!(text.contains(" at seedbed/tests/it/boundary.rs:") && text.contains(instead), "{text}");
     assert_eq!(failure.at_ns / 1_000_000, 1, "{text}");
     assert_eq!(on_a_node(1, code).failures, run.failures);
 }
@@ -202,7 +202,7 @@ fn to_block_in_real_time_is_refused() {
     // The virtual clock stands still, so that std waits again.
     let (output, text) = alone("boundary::waits_for_a_message_in_real_time");
     assert_eq!(output.status.code(), Some(1), "{text}");
-    assert!(text.contains("fatal[process:boundary:futex:sim/tests/it/boundary.rs] server-1"), "{text}");
+    assert!(text.contains("fatal[process:boundary:futex:seedbed/tests/it/boundary.rs] server-1"), "{text}");
 }
 
 #[test]
@@ -382,7 +382,7 @@ fn an_exit_does_not_pass_for_success() {
     let (output, text) = alone("boundary::exits");
     assert_eq!(output.status.code(), Some(1), "{text}");
     assert!(text.contains("fatal[process:exit-0] server-1, in the task spawned at"), "{text}");
-    assert!(text.contains("called exit(0) at sim/tests/it/boundary.rs:"), "{text}");
+    assert!(text.contains("called exit(0) at seedbed/tests/it/boundary.rs:"), "{text}");
 }
 
 #[test]
@@ -408,7 +408,7 @@ fn aborts() {
 fn a_refused_clock_names_its_caller() {
     let (output, text) = alone("boundary::reads_a_refused_clock");
     assert!(!output.status.success());
-    assert!(text.contains("fatal[process:boundary:clock_gettime:sim/tests/it/boundary.rs] server-1"), "{text}");
+    assert!(text.contains("fatal[process:boundary:clock_gettime:seedbed/tests/it/boundary.rs] server-1"), "{text}");
     assert!(text.contains("use `seedbed::time::Instant::now`"), "{text}");
 }
 
@@ -436,10 +436,10 @@ fn a_hang_names_its_place() {
         let (output, text) = alone(test);
         assert_eq!(output.status.code(), Some(1), "{text}");
         assert!(
-            text.contains("fatal[process:hang] server-1, in the task spawned at sim/tests/it/boundary.rs:"),
+            text.contains("fatal[process:hang] server-1, in the task spawned at seedbed/tests/it/boundary.rs:"),
             "{text}"
         );
-        assert!(text.contains("it is at sim/tests/it/boundary.rs:"), "{text}");
+        assert!(text.contains("it is at seedbed/tests/it/boundary.rs:"), "{text}");
     }
 }
 

@@ -14,7 +14,7 @@ const PARTS: [&str; 4] = ["loader", "core", "linux", "harness"];
 type Layers = BTreeMap<String, u8>;
 
 fn source_directory(part: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(part).join("src")
+    Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name(part).join("src")
 }
 
 /// Reads the table of layers in the documentation of a root module.
@@ -83,7 +83,7 @@ fn imports_point_downwards() {
 
 #[test]
 fn the_imports_of_the_system_for_programs_point_downwards() {
-    let root_file = source_directory("../tools/builtin").join("programs/mod.rs");
+    let root_file = source_directory("../tools/programs").join("programs/mod.rs");
     // The modules `violations` and `image` lie below all built-in systems, and import nothing of theirs.
     let edit = |code: String| {
         code.replace("crate::violations", "violations")
@@ -119,8 +119,8 @@ fn only_the_boundary_the_loader_and_the_commands_handle_signals() {
         let code = fs::read_to_string(path).unwrap();
         ["libc::sigaction(", "libc::signal(", "signal_hook::"].iter().any(|call| code.contains(call))
     };
-    let parts = PARTS.into_iter().chain(["platform", "check", "../tools", "../tools/builtin"]);
-    let places = [("core", "boundary"), ("loader", "arch"), ("../tools", "base"), ("../tools", "commands")];
+    let parts = PARTS.into_iter().chain(["platform", "check", "../tools/dst", "../tools/programs"]);
+    let places = [("core", "boundary"), ("loader", "arch"), ("../tools/dst", "base"), ("../tools/dst", "commands")];
     let places = places.map(|(part, directory)| source_directory(part).join(directory));
 
     let installing = Vec::from_iter(parts.flat_map(|part| sources(&source_directory(part))).filter(installs));

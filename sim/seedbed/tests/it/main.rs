@@ -5,7 +5,7 @@
 //! | [`kernel`], [`edges`], [`time`], [`sync`] | tasks, nodes, clocks, and what tasks share |
 //! | [`net`], [`rpc`], [`tcp`] | datagrams, calls and streams |
 //! | [`fs`] | files, their faults, and what a crash leaves |
-//! | [`programs`] | unmodified executables: `sim/tests/programs` has their sources |
+//! | [`programs`] | unmodified executables: `sim/testing/programs` has their sources |
 //! | [`scenario`] | rules, faults and plans; and that no run passes for the wrong reason |
 //! | [`metrics`] | what a run measures |
 //! | [`mutations`] | mutations of the simulated environment |

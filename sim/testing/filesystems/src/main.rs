@@ -3,7 +3,7 @@
 //! `recorder ext4 0..200` draws a sequence of calls from each of these seeds. `recorder ext4 'unlink a; fsync d'` runs
 //! the one given.
 
-#[path = "../../it/fs/recorded/calls.rs"]
+#[path = "../../../seedbed/tests/it/fs/recorded/calls.rs"]
 #[allow(dead_code, reason = "the program `subject` uses the rest")]
 mod calls;
 mod device;

@@ -9,7 +9,7 @@
 //! decides 99 % of each family. That takes twenty times as many histories, and a lower share fails the program.
 
 // Of the tests that check such histories.
-#[path = "../../../sim/check/src/linearizable/reference/families.rs"]
+#[path = "../../../../sim/check/src/linearizable/reference/families.rs"]
 mod families;
 
 use std::marker::PhantomData;

@@ -8,7 +8,7 @@
 // This module belongs to the tests of the checker, and knows it by the name of its package.
 extern crate check as seedbed_check;
 
-#[path = "../../../sim/check/tests/recorded/files.rs"]
+#[path = "../../../../sim/check/tests/recorded/files.rs"]
 mod recorded;
 mod scans;
 

@@ -13,7 +13,7 @@ use seedbed::net::LinkConfig;
 use seedbed::program::{Executable, Program};
 use seedbed::{Latency, Simulation, Time};
 
-const SERVICES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/services");
+const SERVICES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../services");
 const REQUESTS: u32 = 50_000;
 
 fn main() {

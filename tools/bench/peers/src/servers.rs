@@ -18,7 +18,7 @@ use nix::sys::time::TimeValLike;
 use nix::unistd::Pid;
 use seedbed::program::{Executable, Program};
 
-const APPS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../systems/examples/apps");
+const APPS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../systems/apps");
 
 /// The user of the real servers if the bench is root, as which PostgreSQL does not start.
 const NOBODY: u32 = 65534;

@@ -96,7 +96,7 @@ fn check_commands(is_selected: fn(&str) -> bool) {
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn the_blocks_of_the_course_are_real() {
-    let (example, copy) = (root().join("systems/examples/apps/go-raft"), tempfile::tempdir().unwrap());
+    let (example, copy) = (root().join("systems/apps/go-raft"), tempfile::tempdir().unwrap());
     for file in [files(&example, "go"), vec![example.join("go.mod")]].concat() {
         fs::copy(&file, copy.path().join(file.file_name().unwrap())).unwrap();
     }
@@ -118,7 +118,7 @@ fn the_blocks_of_the_course_are_real() {
 #[test]
 #[ignore = "needs Compose, Go, PostgreSQL and Redis: .ci/run programs_shop"]
 fn the_blocks_of_the_shop_are_real() {
-    let (example, copy) = (root().join("systems/examples/shop"), tempfile::tempdir().unwrap());
+    let (example, copy) = (root().join("systems/apps/shop"), tempfile::tempdir().unwrap());
     let mut shell = Shell::in_a_clone(copy.path());
     // Someone may have followed the tutorial in the original.
     shell.check(&format!("cp -R '{}'/* . && rm -rf scenarios small.toml", example.display()), "");
@@ -189,10 +189,10 @@ fn check_page(text: &str) -> usize {
             }
             (kind @ ("rust" | "yaml"), body) => {
                 let file = match kind {
-                    "rust" if body.contains("Program::") => "tools/examples/ticking.rs",
-                    "rust" if body.contains("Forgetful") => "sim/examples/register.rs",
-                    "rust" => "tools/template/main.rs",
-                    _ => "tools/template/nightly.yml",
+                    "rust" if body.contains("Program::") => "tools/dst/examples/ticking.rs",
+                    "rust" if body.contains("Forgetful") => "sim/seedbed/examples/register.rs",
+                    "rust" => "tools/dst/template/main.rs",
+                    _ => "tools/dst/template/nightly.yml",
                 };
                 assert_shows(file, &fs::read_to_string(root().join(file)).unwrap(), body, |line| {
                     line.trim().to_owned()
@@ -237,7 +237,7 @@ impl Shell {
 
     fn check(&mut self, command: &str, shown: &str) {
         // These build programs first: `.ci/adapters`, the module `programs` and the tests of `tools` run them.
-        if command.starts_with("cd systems/") || command.starts_with("cd tools/tests/") {
+        if command.starts_with("cd systems/") || command.starts_with("cd tools/dst/tests/") {
             return;
         }
         if let Some(directory) = command.strip_prefix("cd ").filter(|rest| !rest.contains(' ')) {

@@ -91,7 +91,7 @@ fn of_the_book() {
 
 #[test]
 fn of_docs() {
-    let directories = ["sim", "systems", "tools/src"];
+    let directories = ["sim", "systems", "tools/dst/src"];
     let mut commands = 0;
     for file in directories.iter().flat_map(|directory| files(&root().join(directory), "rs")) {
         let text = fs::read_to_string(file).unwrap();
@@ -275,8 +275,8 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
 fn run(directory: &Path, args: &[String], shown: &str) -> Vec<u8> {
     let dst = Path::new(env!("CARGO_BIN_EXE_dst"));
     let (program, directory) = match args.iter().any(|arg| arg == "scenarios/first_lock") {
-        true => (dst.with_file_name("examples/first_lock"), root().join("tools/template")),
-        false if args[0] == "test" => (dst.to_owned(), root().join("tools/tests/suite")),
+        true => (dst.with_file_name("examples/first_lock"), root().join("tools/dst/template")),
+        false if args[0] == "test" => (dst.to_owned(), root().join("tools/dst/tests/suite")),
         false => (dst.to_owned(), directory.to_owned()),
     };
     let output = Command::new(program).current_dir(directory).args(args).output().unwrap();

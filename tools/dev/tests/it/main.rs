@@ -35,7 +35,7 @@ mod seeds;
 #[path = "../../src/systems.rs"]
 mod systems;
 #[allow(dead_code, reason = "it has a `main`")]
-#[path = "../../../template/main.rs"]
+#[path = "../../../dst/template/main.rs"]
 mod template;
 
 use std::fs;

@@ -215,7 +215,7 @@ fn new_workflows_need_programs_and_a_source_of_dst_and_replace_nothing() {
 /// What it is made from is an example of this crate, which is built with the tests.
 fn first_lock(line: &str) -> (Option<i32>, String) {
     let program = Path::new(env!("CARGO_BIN_EXE_dst")).with_file_name("examples/first_lock");
-    let directory = crate::root().join("tools/template");
+    let directory = crate::root().join("tools/dst/template");
     let output = Command::new(program).current_dir(directory).args(line.split(' ')).output().unwrap();
     (output.status.code(), String::from_utf8(output.stdout).unwrap())
 }
@@ -281,7 +281,7 @@ fn a_new_system_has_the_harness_from_a_directory_or_from_git() {
         assert_eq!(text.contains("path ="), flags.is_empty(), "{text}");
         text.parse::<toml::Table>().unwrap().remove("dependencies").unwrap()
     };
-    assert_eq!(dependencies("here", "")["seedbed"]["path"].as_str(), crate::root().join("sim").to_str());
+    assert_eq!(dependencies("here", "")["seedbed"]["path"].as_str(), crate::root().join("sim/seedbed").to_str());
     assert!(directory.path().join("here/Cargo.lock").exists());
     let url = "https://example.com/first_lock.git";
     assert_eq!(dependencies("anywhere", &format!("--git {url}"))["seedbed"]["git"].as_str(), Some(url));
@@ -291,9 +291,9 @@ fn a_new_system_has_the_harness_from_a_directory_or_from_git() {
 fn an_installed_dst_uses_the_source_of_its_archive() {
     let prefix = tempfile::tempdir().unwrap();
     let prefix = prefix.path().canonicalize().unwrap();
-    let (bin, source) = (prefix.join("bin"), prefix.join("share/seedbed/source/sim"));
+    let (bin, source) = (prefix.join("bin"), prefix.join("share/seedbed/source/sim/seedbed"));
     [&bin, &source].iter().for_each(|directory| fs::create_dir_all(directory).unwrap());
-    fs::copy(crate::root().join("sim/Cargo.toml"), source.join("Cargo.toml")).unwrap();
+    fs::copy(crate::root().join("sim/seedbed/Cargo.toml"), source.join("Cargo.toml")).unwrap();
     // Another process copies the file, because a test that forks meanwhile would inherit a descriptor that writes it.
     assert!(Command::new("cp").arg(env!("CARGO_BIN_EXE_dst")).arg(&bin).status().unwrap().success());
     let mut dst = Command::new("dst");

@@ -7,7 +7,7 @@ use seedbed::scenario::Presets;
 
 /// Returns the presets of `dst`, for [`Draft::load`](seedbed::scenario::Draft::load).
 pub fn presets() -> &'static Presets {
-    static DIRECTORY: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/template/presets");
+    static DIRECTORY: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/presets");
     static PRESETS: LazyLock<Presets> = LazyLock::new(|| {
         let mut presets = Presets::default();
         add_files(&mut presets, &DIRECTORY);

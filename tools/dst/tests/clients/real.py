@@ -16,8 +16,8 @@ import tomllib
 import unittest
 from pathlib import Path
 
-TOOLS = Path(__file__).resolve().parents[2]
-PRESETS = TOOLS / "template/presets"
+ROOT = Path(__file__).resolve().parents[4]
+PRESETS = ROOT / "scenarios/presets"
 
 # How long a server may take to serve a request for the first time, in seconds.
 PATIENCE = 60
@@ -42,7 +42,7 @@ class RealServerTest(unittest.TestCase):
         """Starts the client of a preset, and requires the steps, each operation and a dump to work."""
         roles = tomllib.loads((PRESETS / f"{preset}.toml").read_text())["system"]["roles"]
         program = PRESETS / roles["client"]["files"]["/client.py"]["include"]
-        environment = os.environ | {"PYTHONPATH": str(TOOLS / "builtin/python"), "PYTHONDONTWRITEBYTECODE": "1"}
+        environment = os.environ | {"PYTHONPATH": str(ROOT / "tools/programs/python"), "PYTHONDONTWRITEBYTECODE": "1"}
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": None, "text": True, "bufsize": 1}
         self.client = self.start(sys.executable, program, *arguments, env=environment, **pipes)
 

@@ -1,4 +1,4 @@
-//! The imports of `tools/src` point downwards. The table in `lib.rs` defines the layers.
+//! The imports of `tools/dst/src` point downwards. The table in `lib.rs` defines the layers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

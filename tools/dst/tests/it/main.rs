@@ -1,5 +1,5 @@
 //! The commands over small systems. One test program, because linking takes the time. The tests with the real systems
-//! are in `tools/dst`.
+//! are in `tools/dev`.
 //!
 //! | module | what |
 //! |---|---|

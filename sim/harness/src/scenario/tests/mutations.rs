@@ -104,7 +104,7 @@ fn rename(source: &str, at: usize) -> String {
 
 /// The shipped scenarios.
 static SHIPPED: LazyLock<Vec<(String, String)>> = LazyLock::new(|| {
-    let mut directories = vec![PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../scenarios")];
+    let mut directories = vec![PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../scenarios")];
     let mut files = Vec::new();
     while let Some(directory) = directories.pop() {
         for path in fs::read_dir(directory).unwrap().flatten().map(|entry| entry.path()) {

@@ -14,7 +14,8 @@ use crate::system::Swarm;
 /// The pages that describe the keys common to all systems. The unit tests of this crate are compiled as a part of
 /// `seedbed`, whose directory the path starts from.
 static REFERENCE: LazyLock<String> = LazyLock::new(|| {
-    let pages = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../tools/book/reference/scenarios")).unwrap();
+    let pages =
+        std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../tools/book/reference/scenarios")).unwrap();
     let mut pages: Vec<_> = pages.map(|page| page.unwrap().path()).collect();
     pages.retain(|page| !page.ends_with("programs.md"));
     pages.sort();

@@ -30,7 +30,7 @@ fn a_livelock_ends_and_names_the_await() {
         let failure = only_failure(&run);
         assert_eq!(failure.signature, "livelock:spinner");
         // The line of the await.
-        let place = format!(", which awaits something at sim/tests/it/kernel/livelocks.rs:{}", run.value);
+        let place = format!(", which awaits something at seedbed/tests/it/kernel/livelocks.rs:{}", run.value);
         assert!(failure.explanation.ends_with(&place), "{}", failure.explanation);
     }
 }
@@ -69,7 +69,7 @@ fn waiting_for_what_is_past_is_a_livelock_too() {
             let failure = only_failure(&run);
             assert_eq!(failure.signature, "livelock:spinner", "{way}");
             assert!(failure.explanation.contains("spinner was polled 10000 times"), "{}", failure.explanation);
-            assert!(failure.explanation.contains("sim/tests/it/kernel/livelocks.rs:"), "{}", failure.explanation);
+            assert!(failure.explanation.contains("seedbed/tests/it/kernel/livelocks.rs:"), "{}", failure.explanation);
         }
     }
 }

@@ -23,7 +23,7 @@ fn a_panic_in_a_task_is_never_lost() {
         })
         .unwrap();
         let failure = only_failure(&run);
-        assert_eq!(failure.signature, "panic:sim/tests/it/kernel/panics.rs:number # of _");
+        assert_eq!(failure.signature, "panic:seedbed/tests/it/kernel/panics.rs:number # of _");
         assert!(failure.explanation.starts_with("a, in the task spawned at"), "{}", failure.explanation);
         assert!((3_000_000..3_200_000).contains(&failure.at_ns));
     }
@@ -55,7 +55,7 @@ fn a_panic_in_a_destructor_on_a_live_node_is_never_lost() {
             sim.run_for(ms(10));
         })
         .unwrap();
-        assert_eq!(only_failure(&run).signature, "panic:sim/tests/it/kernel/panics.rs:no clean end", "{how}");
+        assert_eq!(only_failure(&run).signature, "panic:seedbed/tests/it/kernel/panics.rs:no clean end", "{how}");
     }
 }
 
@@ -68,5 +68,5 @@ fn a_panic_in_a_dependency_has_a_backtrace() {
     .unwrap();
     let failure = only_failure(&run);
     assert_eq!(failure.signature, "panic:fragile/src/lib.rs:the dependency fails");
-    assert!(failure.explanation.contains("\n  at sim/tests/it/kernel/panics.rs:"), "{}", failure.explanation);
+    assert!(failure.explanation.contains("\n  at seedbed/tests/it/kernel/panics.rs:"), "{}", failure.explanation);
 }

@@ -1,5 +1,5 @@
 //! The test suites of libuv and CPython judge the simulated Linux. `.ci/conformance` builds them, and finds out which
-//! of their tests pass on the real kernel. `sim/tests/conformance` lists those that do not pass in the simulator.
+//! of their tests pass on the real kernel. `sim/testing/conformance` lists those that do not pass in the simulator.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -123,7 +123,7 @@ fn judge(exceptions: &str, run: impl FnOnce(&Path, Vec<String>) -> BTreeMap<Stri
 #[test]
 #[ignore = "needs root and packages: .ci/run libuv"]
 fn libuv_passes_its_tests() {
-    judge(include_str!("../../conformance/libuv.toml"), |suite, tests| {
+    judge(include_str!("../../../../testing/conformance/libuv.toml"), |suite, tests| {
         // A line is `NAME`, or `NAME (helpers: NAME...)`.
         let list = fs::read_to_string(suite.join("tests")).unwrap();
         let run = |test: String| {
@@ -141,7 +141,7 @@ fn libuv_passes_its_tests() {
 #[test]
 #[ignore = "needs root and packages: .ci/run cpython"]
 fn cpython_passes_its_tests() {
-    judge(include_str!("../../conformance/cpython.toml"), |suite, mut tests| {
+    judge(include_str!("../../../../testing/conformance/cpython.toml"), |suite, mut tests| {
         let mut outcomes = BTreeMap::new();
         // An interpreter runs the tests of one module, until one of them ends it.
         while let Some(first) = tests.first().cloned() {

@@ -96,7 +96,7 @@ fn what_cannot_be_loaded_is_one_clear_error() {
     }
     let error = |executable: Executable| executable.prepare().unwrap_err().to_string();
     assert_eq!(error(Executable::installed("no-such-program")), "`no-such-program` is not in PATH: install it");
-    let misspelt = error(Executable::cargo(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs"), "sujbect"));
+    let misspelt = error(Executable::cargo(concat!(env!("CARGO_MANIFEST_DIR"), "/../testing/programs"), "sujbect"));
     assert!(misspelt.contains("there is no such binary, expected one of: "), "{misspelt}");
     assert!(failure_of(Program::new("undeclared")).explanation.contains("declare it with `executable`"));
 }

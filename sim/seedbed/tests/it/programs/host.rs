@@ -325,7 +325,11 @@ fn programs_see_one_fixed_processor() {
     ];
     let host = tempfile::tempdir().unwrap();
     for linking in ["-Wl,-z,lazy", "-static"] {
-        let path = compile(&host.path().join(linking), include_str!("../../programs/probes/processor.c"), &[linking]);
+        let path = compile(
+            &host.path().join(linking),
+            include_str!("../../../../testing/programs/probes/processor.c"),
+            &[linking],
+        );
         assert_eq!(lines(&Program::new(path)), expected, "{linking}");
     }
     assert_eq!(lines(&shell("grep -m 1 -ow 'avx.' /proc/cpuinfo")), ["avx2"]);

@@ -27,9 +27,9 @@ use seedbed::{Policy, Sim, Simulated, Simulation};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Builds a binary of `sim/tests/programs`.
+/// Builds a binary of `sim/testing/programs`.
 fn built(bin: &str) -> PathBuf {
-    Executable::cargo(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs"), bin).prepare().unwrap()
+    Executable::cargo(concat!(env!("CARGO_MANIFEST_DIR"), "/../testing/programs"), bin).prepare().unwrap()
 }
 
 /// Call it outside of a run.

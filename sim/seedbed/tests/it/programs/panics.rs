@@ -74,7 +74,7 @@ fn allowed_panics_are_only_output() {
 #[ignore = "compiles with each rustc in the variable COMPILERS: .ci/run programs_panics"]
 fn panics_are_noticed_with_other_compilers_and_flags() {
     let directory = tempfile::tempdir().unwrap();
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/src/bin/subject/panics.rs");
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../testing/programs/src/bin/subject/panics.rs");
     std::fs::copy(source, directory.path().join("panics.rs")).unwrap();
     let main = "mod panics; fn main() { panics::panics(&std::env::args().nth(2).unwrap()) }";
     std::fs::write(directory.path().join("subject.rs"), main).unwrap();

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use super::*;
 
-const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/probes");
+const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../testing/programs/probes");
 
 const CAPABILITIES: &str = "-all,+chown,+dac_override,+fowner,+fsetid,+kill,+setgid,+setuid,+setpcap,+net_bind_service";
 
@@ -23,8 +23,10 @@ fn build(directory: &std::path::Path, linking: &str) -> (PathBuf, Vec<(&'static 
     let path = directory.join(&linking[1..]).join("probe");
     std::fs::create_dir(path.parent().unwrap()).unwrap();
     cc(&[linking, "probes.o", "-lm", "-pthread", "-ldl", "-Wl,-z,now", "-o", path.to_str().unwrap()]);
-    let answers: Vec<_> =
-        include_str!("../../programs/probes/answers.tsv").lines().flat_map(|it| it.split_once('\t')).collect();
+    let answers: Vec<_> = include_str!("../../../../testing/programs/probes/answers.tsv")
+        .lines()
+        .flat_map(|it| it.split_once('\t'))
+        .collect();
     let listed = String::from_utf8(Command::new(&path).output().unwrap().stdout).unwrap();
     assert!(listed.lines().eq(answers.iter().map(|(name, _)| *name)), "each probe needs an answer");
     (path, answers)

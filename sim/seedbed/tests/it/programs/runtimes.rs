@@ -6,7 +6,7 @@ use seedbed::Failure;
 
 use super::*;
 
-pub(super) const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs");
+pub(super) const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../testing/programs");
 
 /// Builds the subject with each compiler that `GO` lists, in the ways that change where its table of functions is.
 pub(super) fn go_subjects(test: &str) -> Vec<Program> {

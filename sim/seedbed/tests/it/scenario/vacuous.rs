@@ -239,7 +239,7 @@ const PAUSE: &str = "[[fault]]\nat = \"500ms\"\ndo = { pause = \"server-2\" }\n"
 
 #[test]
 fn every_defect_is_a_failure_with_its_own_signature_and_without_it_the_run_passes() {
-    let here = "sim/tests/it/scenario/vacuous.rs";
+    let here = "seedbed/tests/it/scenario/vacuous.rs";
     let panic = |message: &str| format!("panic:{here}:{message}");
     for (defect, file, signature) in [
         ("never boots", MAIN.to_owned(), panic("cannot boot")),
@@ -463,7 +463,7 @@ fn an_oracle_that_objects_to_what_the_simulator_did_is_heard() {
     assert_eq!(restarts("server-1", 2).unwrap().signature, "boot-watch");
     assert_eq!(restarts("client-1", 1), None);
     let panic = restarts("client-1", 2).unwrap();
-    assert_eq!(panic.signature, "panic:sim/tests/it/scenario/vacuous.rs:a client in its third incarnation");
+    assert_eq!(panic.signature, "panic:seedbed/tests/it/scenario/vacuous.rs:a client in its third incarnation");
     assert!(panic.explanation.contains("`boot-watch`"), "{}", panic.explanation);
 }
 

@@ -71,7 +71,7 @@ impl Engine for Sqlite {
         let Settings { journal, synchronous, cache, page, auto_vacuum } = *settings;
         let database = Connection::open(path)?;
         if journal == Journal::Wal {
-            // This keeps the index of the log on the heap. The SQLite server of `systems/examples` maps it instead.
+            // This keeps the index of the log on the heap. The SQLite server of `systems/apps` maps it instead.
             database.pragma_update(None, "locking_mode", "exclusive")?;
         }
         database.pragma_update(None, "page_size", page)?;

@@ -4,16 +4,16 @@ use std::fs;
 
 use serde_json::json;
 
-use super::{Dst, examples, lines_after};
+use super::{Dst, apps, lines_after};
 use crate::{files, root};
 
 #[test]
 #[ignore = "builds the example programs: .ci/run programs"]
 fn shown_commands_pass() {
-    let readme = fs::read_to_string(examples().join("README.md")).unwrap();
+    let readme = fs::read_to_string(apps().join("README.md")).unwrap();
     let guides = files(&root().join("tools/book/guides"), "md");
     let guides: String = guides.iter().map(|guide| fs::read_to_string(guide).unwrap()).collect();
-    let dst = Dst::in_examples();
+    let dst = Dst::in_repository();
     for line in
         [lines_after("cargo dst ", &readme), lines_after("$ cd systems/examples && cargo dst ", &guides)].concat()
     {
@@ -24,10 +24,11 @@ fn shown_commands_pass() {
 #[test]
 #[ignore = "builds the example programs: .ci/run programs"]
 fn shown_bugs_are_found_shrunk_and_explained() {
-    for (name, cause) in
-        [("axum/planted/retry", "prints to stderr: retrying `"), ("threads/planted/half-open", "fault: crash server-0")]
-    {
-        let dst = Dst::in_examples();
+    for (name, cause) in [
+        ("apps/axum/planted/retry", "prints to stderr: retrying `"),
+        ("apps/threads/planted/half-open", "fault: crash server-0"),
+    ] {
+        let dst = Dst::in_repository();
         let flags = format!("--seeds 20 --fail-fast --jobs 1 --bundles {}", dst.file("bugs"));
         let failure = dst.sweep(&dst.failing_scenario(name), &flags).first_failure();
         dst.assert_narrative(&format!("{}/minimal.toml", failure["bundle"].as_str().unwrap()), &[cause]);
@@ -38,17 +39,18 @@ fn shown_bugs_are_found_shrunk_and_explained() {
 #[test]
 #[ignore = "builds the example programs: .ci/run programs"]
 fn shown_race_is_explained_by_its_preemption() {
-    let dst = Dst::in_examples();
+    let dst = Dst::in_repository();
     let cause = regex_lite::Regex::new("was preempted for .* at store/src/lib.rs").unwrap();
     let narrative =
-        |seed| dst.run(&format!("explain scenarios/threads/planted/lost-update.toml {seed} --text")).expect(0);
+        |seed| dst.run(&format!("explain scenarios/apps/threads/planted/lost-update.toml {seed} --text")).expect(0);
     assert!((0..20).any(|seed| cause.is_match(&narrative(seed).out)));
 }
 
 #[test]
 #[ignore = "builds the example programs: .ci/run programs_assertions"]
 fn assertions_that_never_hold_are_listed() {
-    let summary = Dst::in_examples().run("sweep scenarios/assertions/swarm.toml --seeds 5 --json").expect(0).json();
+    let summary =
+        Dst::in_repository().run("sweep scenarios/apps/assertions/swarm.toml --seeds 5 --json").expect(0).json();
     let [never] = &summary["never"].as_array().unwrap()[..] else { panic!("{}", summary["never"]) };
     assert_eq!([&never["name"], &never["kind"]], [&json!("antithesis:a value is appended"), &json!("reachable")]);
     assert!(never["at"].as_str().unwrap().starts_with("asserting/src/main.rs:"), "{never}");
@@ -57,10 +59,10 @@ fn assertions_that_never_hold_are_listed() {
 #[test]
 #[ignore = "builds the example programs: .ci/run programs_assertions"]
 fn assertions_fail_each_run_of_a_worker_whatever_the_host_has() {
-    let dst = Dst::in_examples();
+    let dst = Dst::in_repository();
     // The SDK reports only the first failure of a process, and here one worker makes all runs.
     let flags = format!("--seeds 20 --jobs 1 --bundles {}", dst.file("bugs"));
-    let failure = dst.sweep(&dst.failing_scenario("assertions/waits-once"), &flags).first_failure();
+    let failure = dst.sweep(&dst.failing_scenario("apps/assertions/waits-once"), &flags).first_failure();
     assert_eq!(failure["signature"], "always:the limit holds");
     assert!(failure["count"].as_u64().unwrap() > 1, "{failure}");
 
@@ -85,7 +87,7 @@ const RACES: [[&str; 4]; 3] = [
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
 fn races_in_go_are_found_and_shrunk_to_three_preemptions() {
-    let dst = Dst::at(examples().join("apps/go-raft"));
+    let dst = Dst::at(apps().join("go-raft"));
     _ = fs::remove_dir_all(dst.directory.join(".dst-test"));
     dst.run("test --seeds 100").expect(0);
     for [tag, test, message, function] in RACES {

@@ -2,15 +2,15 @@
 
 use std::fs;
 
-use super::{Dst, examples, guide, lines_after};
+use super::{Dst, apps, guide, lines_after};
 
 #[test]
 #[ignore = "builds the example programs: .ci/run programs_maelstrom"]
 fn the_commands_of_the_guide_and_the_help_have_their_verdicts() {
-    let build = "build --locked --release --manifest-path apps/Cargo.toml --package caspaxos --target-dir apps/target";
-    Dst::in_examples().prepare(env!("CARGO"), build);
+    let build = "build --locked --release --package caspaxos --target-dir target";
+    Dst::at(apps()).prepare(env!("CARGO"), build);
     let dst = Dst::in_scratch();
-    fs::copy(examples().join("apps/target/release/caspaxos"), dst.file("caspaxos")).unwrap();
+    fs::copy(apps().join("target/release/caspaxos"), dst.file("caspaxos")).unwrap();
 
     // The guide shows the beginning of each verdict below its command.
     for step in guide("maelstrom").split("\n$ dst ").skip(1) {
@@ -31,7 +31,7 @@ fn the_commands_of_the_guide_and_the_help_have_their_verdicts() {
 fn nodes_in_five_languages_need_no_flag_but_those_of_maelstrom() {
     // Within the work tree a script would see all files, also those that `dst` has failed to find.
     let dst = Dst::in_scratch();
-    let sources = examples().join("apps/echo");
+    let sources = apps().join("echo");
     for directory in ["app/bin", "app/lib"] {
         fs::create_dir_all(dst.file(directory)).unwrap();
     }

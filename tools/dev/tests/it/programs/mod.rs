@@ -1,4 +1,4 @@
-//! Real programs under `dst`: the examples of `systems/examples`, the presets, and the published failures.
+//! Real programs under `dst`: the examples of `scenarios/apps` and `scenarios/servers`, the presets, and the published failures.
 //!
 //! These tests need installed servers and compilers, and take minutes. So they are ignored, and each names the step of
 //! `.ci/run` that installs what it needs and runs it. They read verdicts from `--json`, and search text only where a
@@ -31,8 +31,8 @@ use toml::Table;
 
 use crate::root;
 
-fn examples() -> PathBuf {
-    root().join("systems/examples")
+fn apps() -> PathBuf {
+    root().join("systems/apps")
 }
 
 /// Runs `dst` in one directory, and keeps the files of a test in a temporary one.
@@ -55,9 +55,9 @@ impl Dst {
         Dst { directory: directory.into(), env: Vec::new(), scratch: tempfile::tempdir().unwrap() }
     }
 
-    /// Works in `systems/examples`, against which the paths in its scenarios are resolved.
-    fn in_examples() -> Dst {
-        Dst::at(examples())
+    /// Works in the root of the repository, against which the paths in its scenarios are resolved.
+    fn in_repository() -> Dst {
+        Dst::at(root())
     }
 
     /// Works in its temporary directory.
@@ -104,11 +104,11 @@ impl Dst {
         assert!(status.success(), "{program} {line}: {status}");
     }
 
-    /// A scenario that extends an example such as `redis/always`, or a preset such as `etcd` as `dst new` adapts it to
-    /// the host.
+    /// A scenario that extends an example such as `servers/redis/always`, or a preset such as `etcd` as `dst new`
+    /// adapts it to the host.
     fn scenario(&self, name: &str) -> Table {
         if name.contains('/') {
-            let base = examples().join(format!("scenarios/{name}.toml")).display().to_string();
+            let base = root().join(format!("scenarios/{name}.toml")).display().to_string();
             return toml::toml! { extends = base };
         }
         let writer = Dst { env: self.env.clone(), ..Dst::in_scratch() };

@@ -9,32 +9,32 @@ use super::{Dst, keep_isolation_levels, key, omit};
 /// The documented limits: the scenario, the beginning of its signature, and what its narrative must mention.
 const LIMITS: [(&str, &str, &[&str]); 8] = [
     // A follower lags even without the partition, so the shrinker may remove that.
-    ("published/etcd-serializable", "linearizable", &["serializable\": true"]),
-    ("published/etcd-lock", "linearizable", &["pause"]),
-    ("published/zookeeper-reads", "linearizable", &[]),
-    ("published/jetstream-power-loss", "history:lost", &["crash"]),
+    ("servers/published/etcd-serializable", "linearizable", &["serializable\": true"]),
+    ("servers/published/etcd-lock", "linearizable", &["pause"]),
+    ("servers/published/zookeeper-reads", "linearizable", &[]),
+    ("servers/published/jetstream-power-loss", "history:lost", &["crash"]),
     ("redis-sentinel", "history:lost", &["partition"]),
     ("redis-cluster", "history:lost", &["partition"]),
-    ("published/postgres-repeatable-read", "isolation:G2-item", &[]),
-    ("published/postgres-asynchronous", "isolation", &["promote"]),
+    ("servers/published/postgres-repeatable-read", "isolation:G2-item", &[]),
+    ("servers/published/postgres-asynchronous", "isolation", &["promote"]),
 ];
 
 const CONTROLS: [&str; 8] = [
     "zookeeper",
     "postgres-standby",
-    "redis/always",
-    "published/etcd-linearizable",
-    "published/etcd-lock-guarded",
-    "published/jetstream-kill",
-    "published/postgres-snapshot-isolation",
-    "published/postgres-serializable",
+    "servers/redis/always",
+    "servers/published/etcd-linearizable",
+    "servers/published/etcd-lock-guarded",
+    "servers/published/jetstream-kill",
+    "servers/published/postgres-snapshot-isolation",
+    "servers/published/postgres-serializable",
 ];
 
 #[test]
 #[ignore = "needs five servers: .ci/run programs_published"]
 fn limits_are_found_shrunk_and_explained() {
     for (name, signature, causes) in LIMITS {
-        let dst = Dst::in_examples();
+        let dst = Dst::in_repository();
         let swept = dst.sweep(&dst.failing_scenario(name), "--seeds 40 --fail-fast --jobs 1");
         let cpu_seconds = swept.json()["cpu_seconds"].take();
         let seed = swept.first_failure()["seed"].take();
@@ -50,7 +50,7 @@ fn limits_are_found_shrunk_and_explained() {
 #[test]
 #[ignore = "needs five servers: .ci/run programs_controls"]
 fn controls_pass() {
-    let dst = Dst::in_examples();
+    let dst = Dst::in_repository();
     for name in CONTROLS {
         let summary = dst.sweep(&dst.scenario(name), "--seeds 200 --for 3m --jobs 1 --strict").expect(0).json();
         println!("{name}: {} runs have passed", summary["passed"]);
@@ -59,7 +59,7 @@ fn controls_pass() {
 
 /// Prefers an old release, whose directory `.ci/run` has put into a variable.
 fn with_release(variable: &str) -> Dst {
-    Dst::in_examples().preferring(env::var_os(variable).unwrap_or_else(|| panic!("{variable} is not set")))
+    Dst::in_repository().preferring(env::var_os(variable).unwrap_or_else(|| panic!("{variable} is not set")))
 }
 
 /// Requires a failure whose signature begins with one of these among the first seeds of a scenario.
@@ -82,8 +82,8 @@ fn assert_finds_nothing(dst: &Dst, scenario: &Table, seeds: u64) {
 #[test]
 #[ignore = "needs two releases of etcd: .ci/run programs_bugs"]
 fn bugs_of_etcd_are_found_only_in_their_releases() {
-    let (old, packaged) = (with_release("OLD_ETCD"), Dst::in_examples());
-    let bug = |name: &str| packaged.failing_scenario(&format!("bugs/etcd-{name}"));
+    let (old, packaged) = (with_release("OLD_ETCD"), Dst::in_repository());
+    let bug = |name: &str| packaged.failing_scenario(&format!("servers/bugs/etcd-{name}"));
     assert_finds(&old, &bug("acknowledges-before-its-sync"), 10, &["version:order"]);
     assert_finds_nothing(&packaged, &bug("acknowledges-before-its-sync"), 40);
     assert_finds(&packaged, &bug("revision-decreases"), 100, &["version:order"]);
@@ -108,7 +108,7 @@ fn dense_preset(dst: &Dst, name: &str, level: &str, main: &str) -> Table {
 #[ignore = "needs two releases of PostgreSQL: .ci/run programs_bugs"]
 fn bugs_of_postgres_are_found_only_in_their_releases() {
     let preset = |dst: &Dst| dense_preset(dst, "postgres", "SERIALIZABLE", "2s");
-    let (old, packaged) = (with_release("OLD_POSTGRES"), Dst::in_examples());
+    let (old, packaged) = (with_release("OLD_POSTGRES"), Dst::in_repository());
     assert_finds(&old, &preset(&old), 24, &["isolation:G2-item"]);
     assert_finds_nothing(&packaged, &preset(&packaged), 8);
 }
@@ -116,7 +116,7 @@ fn bugs_of_postgres_are_found_only_in_their_releases() {
 #[test]
 #[ignore = "needs MariaDB: .ci/run programs_bugs"]
 fn bugs_of_mariadb_are_found_only_without_snapshot_isolation() {
-    let dst = Dst::in_examples();
+    let dst = Dst::in_repository();
     let mut preset = dense_preset(&dst, "mariadb", "REPEATABLE READ", "1s");
     assert_finds(&dst, &preset, 4, &["isolation:G-single", "isolation:lost-update"]);
     *key(&mut preset, "system.settings.config") = "innodb_snapshot_isolation = ON".into();

@@ -8,8 +8,8 @@ use std::{env, fs, hint, thread};
 
 use seedbed::scenario::Draft;
 
-use super::{Dst, examples, key};
-use crate::files;
+use super::{Dst, key};
+use crate::{files, root};
 
 /// The digest of each seed, followed by the signature if its run has failed.
 type Digests = BTreeMap<u64, String>;
@@ -19,9 +19,9 @@ fn digests(shell: &str, scenario: &Path, seeds: impl IntoIterator<Item = u64>) -
     let program = Path::new(env!("CARGO_BIN_EXE_dst")).with_file_name("examples/digests");
     // That program has no presets.
     let whole = tempfile::NamedTempFile::new().unwrap();
-    fs::write(&whole, Draft::load(&examples().join(scenario), seedbed_tools::presets()).source().text()).unwrap();
+    fs::write(&whole, Draft::load(&root().join(scenario), seedbed_tools::presets()).source().text()).unwrap();
     let mut command = Command::new("sh");
-    command.current_dir(examples()).arg("-c").arg(format!(r#"{shell} "$0" "$@""#)).arg(program).arg(whole.path());
+    command.current_dir(root()).arg("-c").arg(format!(r#"{shell} "$0" "$@""#)).arg(program).arg(whole.path());
     let output = command.args(seeds.into_iter().map(|seed| seed.to_string())).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let parse = |line: &str| {
@@ -53,8 +53,8 @@ fn under_load<T: Send>(work: impl FnOnce() -> T + Send) -> T {
 #[test]
 #[ignore = "needs Redis, SQLite and Go: .ci/run programs_digests"]
 fn digests_are_the_same_in_any_order_and_layout() {
-    let mut swarms = files(&examples().join("scenarios"), "toml");
-    swarms.retain(|file| file.ends_with("swarm.toml") && file.ancestors().nth(2).unwrap().ends_with("scenarios"));
+    let mut swarms = ["scenarios/apps", "scenarios/servers"].map(|it| files(&root().join(it), "toml")).concat();
+    swarms.retain(|file| file.ends_with("swarm.toml"));
     // This one needs conda-forge's .NET, and its own step compares its runs.
     swarms.retain(|file| !file.ends_with("aspnet/swarm.toml"));
     assert!(swarms.len() > 5, "{swarms:?}");
@@ -93,7 +93,7 @@ fn snapshots_change_no_run_of_a_preset() {
 #[test]
 #[ignore = "needs NATS: .ci/run programs_overload"]
 fn overload_changes_no_run() {
-    let scenario = Path::new("scenarios/nats/start.toml");
+    let scenario = Path::new("scenarios/servers/nats/start.toml");
     let idle = digests("exec", scenario, 0..100);
     let busy: Digests = under_load(|| {
         let start =

@@ -10,7 +10,7 @@ use toml::{Table, Value};
 use super::{code_list, sentence, table};
 use crate::{files, root};
 
-const PRESETS: &str = "tools/template/presets";
+const PRESETS: &str = "scenarios/presets";
 const EXAMPLES: &str = "systems/examples/scenarios";
 
 /// The sections of the page. Each row is a piece of software, and the example scenario that shows it.

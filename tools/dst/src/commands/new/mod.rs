@@ -267,6 +267,9 @@ fn harness(args: &NewSystemArgs) -> Result<Harness> {
     Harness::in_directory(directory).ok_or_else(|| {
         let help = "set --source to a clone of Seedbed, or to the directory share/seedbed/source of a release archive";
         let found = directory.display();
-        BadInput::error(format!("expected the source of Seedbed in `{found}`, but it has no sim/Cargo.toml"), help)
+        BadInput::error(
+            format!("expected the source of Seedbed in `{found}`, but it has no sim/seedbed/Cargo.toml"),
+            help,
+        )
     })
 }

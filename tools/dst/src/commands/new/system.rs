@@ -1,6 +1,6 @@
 //! The crate that `dst new system` writes: a small system, outside of this workspace, that builds and sweeps as it is.
 //!
-//! The template is `tools/template`. The tests of `tools/dst` build and run it as the example `first_lock`.
+//! The template is `tools/dst/template`. The tests of `tools/dev` build and run it as the example `first_lock`.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -45,7 +45,8 @@ impl Harness {
     /// Returns `None` unless the directory is the root of Seedbed's source.
     pub(crate) fn in_directory(directory: &Path) -> Option<Harness> {
         let directory = directory.canonicalize().ok()?;
-        let manifest: toml::Table = std::fs::read_to_string(directory.join("sim/Cargo.toml")).ok()?.parse().ok()?;
+        let manifest: toml::Table =
+            std::fs::read_to_string(directory.join("sim/seedbed/Cargo.toml")).ok()?.parse().ok()?;
         let is_seedbed = manifest.get("package")?.get("name")?.as_str()? == "seedbed";
         is_seedbed.then_some(Harness::Directory(directory.to_str()?.to_owned()))
     }
@@ -62,7 +63,7 @@ impl Harness {
         let mut parts = template.split(SOURCE);
         let mut text = parts.next().unwrap_or_default().to_owned();
         for part in parts {
-            // `member` is the path of a crate within the source, such as `/sim`.
+            // `member` is the path of a crate within the source, such as `/sim/seedbed`.
             let (member, rest) = part.split_once('"').expect("the path ends");
             let (key, value) = match self {
                 Harness::Directory(directory) => ("path", format!("{directory}{member}")),

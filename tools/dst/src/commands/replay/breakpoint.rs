@@ -35,7 +35,7 @@ const HIDDEN: [&str; 10] = [
     "/sim/linux/src/",
     "/sim/loader/src/",
     "/sim/platform/src/",
-    "/tools/src/",
+    "/tools/dst/src/",
 ];
 
 /// The stack on which an event has happened.

@@ -7,7 +7,7 @@ use super::assert_has;
 use super::dst;
 use super::programs::{CACHE, REDIS, failure, on};
 
-const RECORDED: &str = include_str!("../../../../sim/tests/it/programs/antithesis-0.4.0.jsonl");
+const RECORDED: &str = include_str!("../../../../../sim/seedbed/tests/it/programs/antithesis-0.4.0.jsonl");
 
 /// The catalogue, `setup_complete`, `send_event`, and the recorded hits that have one of these texts, as a TOML string.
 fn lines(hits: &[&str]) -> String {

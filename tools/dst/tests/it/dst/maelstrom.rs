@@ -1,4 +1,4 @@
-//! `dst maelstrom`, with the node of `sim/tests/programs`.
+//! `dst maelstrom`, with the node of `sim/testing/programs`.
 
 use std::fs;
 use std::path::Path;
@@ -27,7 +27,7 @@ impl Test {
 
     /// One short run with these flags. What follows `--` is the mode of the node.
     fn maelstrom(&self, flags: &str) -> Ended {
-        let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../sim/tests/programs");
+        let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sim/testing/programs");
         let subject = Executable::cargo(workspace, "subject").prepare().unwrap();
         let mut line = "maelstrom test --output FILE".to_owned();
         let bin = subject.to_str().unwrap();

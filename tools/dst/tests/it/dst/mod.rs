@@ -27,7 +27,7 @@ mod screen;
 mod setup;
 mod shrink;
 mod start;
-#[path = "../../../../sim/tests/it/scenario/store.rs"]
+#[path = "../../../../../sim/seedbed/tests/it/scenario/store.rs"]
 mod store;
 mod stories;
 mod suites;

@@ -14,7 +14,7 @@ pub(super) const HEADER: &str = "[run]\nmain = \"300ms\"\nmax_down = \"all\"\n[s
 pub(super) const CACHE: &str = concat!(
     "[system.roles.server]\nbin = '",
     env!("CARGO_MANIFEST_DIR"),
-    "/../sim/tests/programs/subject'\nargs = [\"cache\"]\npublish = [6379]\n"
+    "/../../sim/testing/programs/subject'\nargs = [\"cache\"]\npublish = [6379]\n"
 );
 
 pub(super) const REDIS: &str = r#"[system.roles.client]
@@ -397,7 +397,7 @@ fn each_invalid_input_is_one_error() {
 
 #[test]
 fn the_example_of_the_reference_is_valid() {
-    let example = include_str!("../../../../tools/book/reference/scenarios/programs.md").split("```").nth(1).unwrap();
+    let example = include_str!("../../../../book/reference/scenarios/programs.md").split("```").nth(1).unwrap();
     let example = example.strip_prefix("toml\n[system]\nname = \"programs\"").unwrap();
     let example = example.replace("releases/1.0/my-server", "cat").replace("every = \"2s\"", "every = \"20ms\"");
     on(&example.replace("every = \"3s\"", "every = \"30ms\""), "check FILE").expect(Exit::Passed);

@@ -57,7 +57,7 @@ fn a_verbose_sweep() {
         format!("operations ops_ok {}", summary["counters"]["ops_ok"]),
         "metrics p50 p90 p99 max".to_owned(),
         "forgetful settings mixed.reads".to_owned(),
-        "sometimes! forgetful.is-negative tools/tests/it/dst/system.rs:".to_owned(),
+        "sometimes! forgetful.is-negative tools/dst/tests/it/dst/system.rs:".to_owned(),
     ] {
         assert!(has_row(&screen, &row), "{row}:\n{screen}");
     }

@@ -13,7 +13,7 @@ use super::{Ended, dst};
 const STORE: &str = concat!(
     "[system.roles.server]\nbin = '",
     env!("CARGO_MANIFEST_DIR"),
-    "/../sim/tests/programs/store'\n",
+    "/../../sim/testing/programs/store'\n",
     r#"[system.roles.client]
 count = 1
 connect = { port = 7000 }
@@ -148,7 +148,11 @@ fn go_functions_are_found_in_a_stripped_file_and_entered_once_for_each_call() {
     let mut build = std::process::Command::new("go");
     build.args(["build", "-buildvcs=false", "-ldflags", "-s -w", "-o"]).arg(&subject).env("CGO_ENABLED", "0");
     assert!(
-        build.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../sim/tests/programs/go")).status().unwrap().success()
+        build
+            .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../sim/testing/programs/go"))
+            .status()
+            .unwrap()
+            .success()
     );
     // Three goroutines make 50 requests each. Their stacks begin small, so they grow at the entries of functions.
     let fault = "[[fault]]\nwhen = { function = 'http.(*Client).do', nth = 1000 }\ndo.crash = 'self'";

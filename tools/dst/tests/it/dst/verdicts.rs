@@ -1,4 +1,4 @@
-//! The planted bugs of the built-in client. `tools/tests/verdicts/README.md` describes the two lists.
+//! The planted bugs of the built-in client. `tools/dst/tests/verdicts/README.md` describes the two lists.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -15,11 +15,14 @@ use super::{Ended, dst};
 
 /// The role of the server that misbehaves on request.
 pub(super) const STORE: &str =
-    concat!("[system.roles.server]\nbin = '", env!("CARGO_MANIFEST_DIR"), "/../sim/tests/programs/store'\n");
+    concat!("[system.roles.server]\nbin = '", env!("CARGO_MANIFEST_DIR"), "/../../sim/testing/programs/store'\n");
 
 /// The role of its client program.
-pub(super) const STORE_CLIENT: &str =
-    concat!("[system.roles.client]\nbin = '", env!("CARGO_MANIFEST_DIR"), "/../sim/tests/programs/store_client'\n");
+pub(super) const STORE_CLIENT: &str = concat!(
+    "[system.roles.client]\nbin = '",
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../sim/testing/programs/store_client'\n"
+);
 
 const BASE: &str = r#"
 run = { main = "2s", max_down = "all" }
@@ -113,7 +116,7 @@ fn client_program(model: &str, operations: &[(&str, &str)], history: serde_json:
     };
     let args = [&[history["model"].as_str().unwrap()], options].concat();
     let operations = Vec::from_iter(operations.iter().map(|(name, _)| *name));
-    let bin = concat!(env!("CARGO_MANIFEST_DIR"), "/../sim/tests/programs/store_client");
+    let bin = concat!(env!("CARGO_MANIFEST_DIR"), "/../../sim/testing/programs/store_client");
     json!({ "bin": bin, "args": args, "operations": operations, "history": history })
 }
 

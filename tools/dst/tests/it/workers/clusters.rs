@@ -1,4 +1,4 @@
-//! `dst sweep --on`, with scripts in place of the engines' clients. `tools/dst` has the tests with real engines.
+//! `dst sweep --on`, with scripts in place of the engines' clients. `tools/dev` has the tests with real engines.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};

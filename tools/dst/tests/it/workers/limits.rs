@@ -50,7 +50,7 @@ fn an_unknown_run_says_how_far_it_got_and_who_used_the_time() {
 
 #[test]
 fn an_unknown_run_names_the_nodes_of_an_endless_exchange() {
-    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../sim/tests/programs");
+    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sim/testing/programs");
     let subject = Executable::cargo(workspace, "subject").prepare().unwrap();
     let flags = "-w broadcast --node-count 2 --time-limit 3600 --rate 1 --seeds 1";
     let screen = with_enough_time(|limit| {

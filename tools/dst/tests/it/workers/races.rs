@@ -8,7 +8,7 @@ use tempfile::TempDir;
 use super::test::{command, failed_run, find_failure, run};
 use crate::dst::assert_has;
 
-const GUIDE: &str = include_str!("../../../book/guides/races.md");
+const GUIDE: &str = include_str!("../../../../book/guides/races.md");
 
 fn source() -> &'static str {
     GUIDE.split_once("```c\n").unwrap().1.split_once("```").unwrap().0

@@ -63,8 +63,8 @@ fn good_tests_pass_in_virtual_time_and_change_only_copies() {
 
 /// Runs the command that the guide shows for a directory of `tests`, and checks its output.
 pub(super) fn run_block_of_guide(directory: &str, run: impl Fn(&str) -> String) -> String {
-    let guide = include_str!("../../../../tools/book/guides/existing-tests.md");
-    let (_, block) = guide.split_once(&format!("$ cd tools/tests/{directory} && dst ")).unwrap();
+    let guide = include_str!("../../../../book/guides/existing-tests.md");
+    let (_, block) = guide.split_once(&format!("$ cd tools/dst/tests/{directory} && dst ")).unwrap();
     let mut shown = block.split("```").next().unwrap().lines();
     let printed = run(shown.next().unwrap());
     shown.filter(|line| *line != "...").for_each(|line| assert_has(&printed, &[line.trim_end_matches('…')]));

@@ -101,7 +101,7 @@ fn a_seed_that_shares_a_long_start_replays_on_its_own() {
 #[test]
 #[ignore = "takes minutes: .ci/run races"]
 fn nine_tenths_of_the_races_of_the_benchmark_are_found_and_no_correction_is_blamed() {
-    let benchmark = concat!(env!("CARGO_MANIFEST_DIR"), "/bench/races");
+    let benchmark = concat!(env!("CARGO_MANIFEST_DIR"), "/../bench/races");
     let printed = dst(benchmark, "test buggy --seeds 200", 1);
     assert!(printed.contains("running 24 tests") && printed.matches(" ... FAILED").count() >= 22, "{printed}");
     assert_has(&dst(benchmark, "test fixed --strict", 0), &["24 passed"]);

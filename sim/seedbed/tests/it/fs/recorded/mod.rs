@@ -1,6 +1,6 @@
 //! Holds the models of the disk against what real file systems did when the power or the device failed.
 //!
-//! `sim/tests/filesystems` has the recorder, and a sample that explains its format. `.ci/run filesystems` makes a
+//! `sim/testing/filesystems` has the recorder, and a sample that explains its format. `.ci/run filesystems` makes a
 //! fresh and larger record, and has it judged here.
 
 #[allow(dead_code, reason = "the program `subject` makes the calls")]
@@ -13,7 +13,7 @@ use seedbed::fs::FileSystem::{self, Btrfs, Ext4, Posix, Xfs};
 
 use replay::replay;
 
-const SAMPLE: &str = include_str!("../../../filesystems/sample.txt");
+const SAMPLE: &str = include_str!("../../../../../testing/filesystems/sample.txt");
 const NAMED: [(&str, FileSystem); 3] = [("ext4", Ext4), ("xfs", Xfs), ("btrfs", Btrfs)];
 /// A run draws what a fault does, so one seed does not show all.
 const SEEDS: u64 = 100;

@@ -1,5 +1,5 @@
 //! A server of lists that misbehaves on request. It serves every model of the built-in client, and is correct unless
-//! its arguments name [quirks](quirks). `tools/tests/verdicts` says which of them a sweep must reject or accept.
+//! its arguments name [quirks](quirks). `tools/dst/tests/verdicts` says which of them a sweep must reject or accept.
 //!
 //! | port | protocol | file |
 //! |---|---|---|

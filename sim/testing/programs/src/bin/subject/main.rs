@@ -1,7 +1,7 @@
 //! `subject NAME ARGS..` does one thing that a test looks at.
 
 mod assertions;
-#[path = "../../../../it/fs/recorded/calls.rs"]
+#[path = "../../../../../seedbed/tests/it/fs/recorded/calls.rs"]
 mod calls;
 mod failures;
 mod files;
