@@ -9,18 +9,20 @@
 //! | layer | directories | contents |
 //! |---|---|---|
 //! | 4 | `testing` | the tests of `cargo test`: seeds, verdicts, commands that repeat a failure |
-//! | 3 | `run` | the run of a scenario: its phases, its faults and its report |
+//! | 3 | `run`, `plugin` | the run of a scenario, with its phases, faults and report; the interface to programs |
 //! | 2 | `scenario` | scenario files |
 //! | 1 | `system` | the interface of a system under test |
 //! | 0 | `metric`, `document` | the metrics of a run; a parsed TOML file, and its deserializer |
 
 mod document;
 pub mod metric;
+mod plugin;
 mod run;
 pub mod scenario;
 pub mod system;
 pub mod testing;
 
+pub use plugin::ProgramsPlugin;
 #[doc(hidden)]
 pub use run::branch::{Branch, BreakAt, Unreached};
 pub use run::obligations::Obligation;

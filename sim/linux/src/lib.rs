@@ -1,7 +1,7 @@
 //! Linux's system calls on the clocks, the network and the disk of a simulated node, for unmodified programs.
 //!
-//! This crate is a part of `seedbed`, which re-exports [`program`]. It has no unsafe code: `seedbed-loader` loads the
-//! programs and switches to their threads. The crate is empty on hosts other than x86-64 Linux with glibc.
+//! This crate is a part of `seedbed-programs`, which re-exports [`program`]. It has no unsafe code: `seedbed-loader`
+//! loads the programs and switches to their threads. It is empty on hosts other than x86-64 Linux with glibc.
 //!
 //! # Layers
 //!

@@ -28,8 +28,7 @@
 //!
 //! `dst new system NAME` generates a crate that already has this configuration.
 //!
-//! The default feature `programs` adds the module [`program`], on x86-64 Linux with glibc. A crate that has only native
-//! systems builds faster with `default-features = false`.
+//! To run unmodified executables on the nodes of your system, add the crate `seedbed-programs`.
 //!
 //! # Overview
 //!
@@ -42,7 +41,6 @@
 //! | [`collections`] | an ordered map and an ordered set that compile quickly |
 //! | [`node`], [`group`], [`node_local!`], [`NodeId`], [`Addr`] | the cluster, and per-node state |
 //! | [`mod@event`], [`probe`] | events, assertions, failpoints and planted bugs |
-//! | [`program`] | unmodified executables, with threads and sockets |
 //! | [`boundary`] | which C library calls are simulated, and which are refused |
 //!
 //! **To define a system**, declare its roles, workloads and checks, and write tests for it:
@@ -64,7 +62,7 @@
 //! | [`Scenario`], [`scenario`], [`validate`], [`timeline()`] | parse, validate and plan scenario files |
 //! | [`DynSystem`] | a type-erased system and its description |
 //! | [`run()`], [`RunOptions`], [`Report`], [`Failure`], [`FailureKind`], [`Counters`] | run a scenario with a seed |
-//! | [`host`] | the executables and other files that programs take from the host; code coverage |
+//! | [`host`], [`ProgramsPlugin`] | the executables and files that programs take from the host; code coverage |
 //! | [`trace`] | record the events of a run |
 //! | [`Reseed`], [`Mutation`], [`seed`] | vary a run, mutate its environment, derive random streams |
 //!
@@ -88,7 +86,7 @@
 //!
 //! # Existing code
 //!
-//! Code that uses `std::fs`, threads, sockets or tokio needs no changes. It runs as a [`program`], whose system calls
+//! Code that uses `std::fs`, threads, sockets or tokio needs no changes. It runs as a *program*, whose system calls
 //! are redirected to the simulated disk, network and clocks of its node. The directory `systems/adapters` of Seedbed's
 //! repository tests SQLite, redb and other libraries in this way, and contains a reusable workload and checks for
 //! storage engines.
@@ -117,7 +115,6 @@
 //! | crate | contents |
 //! |---|---|
 //! | `seedbed-harness` | systems, scenarios, runs and their verdicts |
-//! | `seedbed-linux`, `seedbed-loader` | the system calls of unmodified programs; their loader |
 //! | `seedbed-core` | the simulator: time, tasks, network, disks and faults |
 //! | `seedbed-check`, `seedbed-platform` | the history checkers; safe interfaces to the operating system |
 
@@ -202,12 +199,10 @@ pub use seedbed_core::{
 #[doc(hidden)]
 pub use seedbed_harness::{Branch, BreakAt, Snapshots, Unreached, Usage};
 pub use seedbed_harness::{
-    Client, Cluster, DynSystem, Manifest, Measured, NoArgs, Obligation, Outcome, Planned, ProgramsReport, Report,
-    Reseed, RunError, RunOptions, Scenario, Stream, System, is_mostly_vacuous, main_begins, metric, run, scenario,
-    system, testing, timeline, validate,
+    Client, Cluster, DynSystem, Manifest, Measured, NoArgs, Obligation, Outcome, Planned, ProgramsPlugin,
+    ProgramsReport, Report, Reseed, RunError, RunOptions, Scenario, Stream, System, is_mostly_vacuous, main_begins,
+    metric, run, scenario, system, testing, timeline, validate,
 };
-#[cfg(all(feature = "programs", target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
-pub use seedbed_linux::program;
 
 #[doc(hidden)]
 pub use seedbed_harness::private;

@@ -8,8 +8,8 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use seedbed::fs::{self, File};
-use seedbed::program::{Executable, Program};
 use seedbed::{Simulated, Simulation};
+use seedbed_linux::program::{Executable, Program};
 
 const SECTOR: u64 = 512;
 const WRITES: u64 = 100_000;

@@ -7,5 +7,7 @@ use std::process::ExitCode;
 fn main() -> ExitCode {
     let help = "it is one of the example systems, which are available only in a clone of Seedbed";
     seedbed_tools::set_omitted_systems(examples::SYSTEMS, help);
+    #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+    seedbed_tools::plug_in(&seedbed_programs::Plugin);
     seedbed_tools::main(Vec::new())
 }

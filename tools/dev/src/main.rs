@@ -1,10 +1,47 @@
 //! The `dst` command, with the systems of this repository.
+//!
+//! These systems are native, so the first sweep does not wait for the loader and the model of Linux to compile. A
+//! command that needs them is passed to `dst-programs`.
 
 mod systems;
 
-use std::process::ExitCode;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode, Stdio};
+
+const WITH_PROGRAMS: &str = "dst-programs";
 
 fn main() -> ExitCode {
     seedbed_tools::set_commit(env!("DST_COMMIT"));
+    seedbed_tools::delegate_programs(build_with_programs);
     seedbed_tools::main(systems::all())
+}
+
+/// Brings `dst-programs` up to date, in the profile and the target directory of this build, and returns its path.
+fn build_with_programs() -> io::Result<PathBuf> {
+    // The path is TARGET/PROFILE/build/PACKAGE/out.
+    let output = Path::new(env!("OUT_DIR")).ancestors().nth(3).expect("Cargo has chosen the path");
+    let target = output.parent().expect("Cargo has chosen the path");
+    let profile = match output.file_name() {
+        Some(name) if name != "debug" => name,
+        _ => "dev".as_ref(),
+    };
+
+    let executable = output.join(WITH_PROGRAMS);
+    if !executable.exists() {
+        eprintln!("note: this command needs the loader and the model of Linux; building them once takes a few minutes");
+    }
+
+    let mut cargo = Command::new(env!("CARGO"));
+    // Cargo finds the workspace and its flags from its working directory. The standard input belongs to the command.
+    cargo.current_dir(env!("CARGO_MANIFEST_DIR")).stdin(Stdio::null());
+    cargo.args(["build", "--bin", WITH_PROGRAMS]).arg("--profile").arg(profile).arg("--target-dir").arg(target);
+    let problem = match cargo.status() {
+        Ok(status) if status.success() => return Ok(executable),
+        Ok(status) => status.to_string(),
+        Err(error) => error.to_string(),
+    };
+    let help =
+        format!("Cargo has failed ({problem}); in a clone, run `cargo build --bin {WITH_PROGRAMS}` and use that");
+    Err(io::Error::other(help))
 }

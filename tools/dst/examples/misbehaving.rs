@@ -373,5 +373,6 @@ fn main() -> ExitCode {
         }
     }
     seedbed_tools::set_shortest_hang(Duration::from_millis(200));
+    seedbed_tools::plug_in(&seedbed_programs::Plugin);
     seedbed_tools::main(vec![Box::new(Misbehaving)])
 }

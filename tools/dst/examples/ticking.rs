@@ -5,8 +5,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use seedbed::models::{RegisterOp, RegisterRet};
-use seedbed::program::Executable;
 use seedbed::{Client, Cluster, Manifest, NoArgs, System};
+use seedbed_programs::program::Executable;
 use serde::{Deserialize, Serialize};
 
 struct Ticking;
@@ -30,7 +30,7 @@ impl System for Ticking {
         m.client_role("client").ops::<RegisterOp>().workload("read", read);
         #[cfg(all(target_os = "linux", target_env = "gnu"))]
         m.role("server", async |params: std::rc::Rc<Params>| {
-            let ticker = seedbed::program::Program::new("ticker").args(&params.args);
+            let ticker = seedbed_programs::program::Program::new("ticker").args(&params.args);
             ticker.mount(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/program"), "/etc/ticker").serve().await;
         });
     }
@@ -52,5 +52,6 @@ async fn read(cx: Client<Params>, _: NoArgs) {
 fn main() -> ExitCode {
     seedbed_tools::set_omitted_systems(&["tocking"], "build it with `make tocking`");
     seedbed_tools::set_shortest_hang(Duration::from_millis(200));
+    seedbed_tools::plug_in(&seedbed_programs::Plugin);
     seedbed_tools::main(vec![Box::new(Ticking)])
 }

@@ -54,11 +54,10 @@
 //! runs of a sweep in worker processes, which are copies of the current executable. [`run_from`] executes them in the
 //! calling process, because the caller's executable cannot act as a worker.
 //!
-//! # Features
+//! # Programs
 //!
-//! The default feature `programs` adds the built-in systems, `dst test` and `dst maelstrom`, with the loader and the
-//! model of Linux. A `dst` for native systems builds faster without it. It has no effect on hosts other than x86-64
-//! Linux with glibc.
+//! To run unmodified executables too, add the crate `seedbed-programs`, and call [`plug_in`]. It brings the built-in
+//! systems, the loader and the model of Linux, which a `dst` for native systems does not need to compile.
 //!
 //! # Source layout
 //!
@@ -74,9 +73,6 @@
 //! | 1 | `catalog` | systems, scenario files and executables |
 //! | 0 | `base` | exit codes, files and outputs, signals, text, the identity of the build |
 
-// `.clippy.toml` forbids these methods for code inside a run.
-#![allow(clippy::disallowed_methods, reason = "the tools run on the host's clock and files")]
-#![cfg_attr(not(programs), allow(dead_code, reason = "`dst test` and `dst maelstrom` are left out"))]
 mod analysis;
 mod base;
 mod catalog;
@@ -93,13 +89,14 @@ use seedbed::DynSystem;
 pub use base::build::set_commit;
 pub use base::exit::Exit;
 pub use catalog::presets::presets;
+pub use catalog::programs::{delegate_programs, plug_in};
 pub use catalog::registry::set_omitted_systems;
 pub use commands::console::Console;
 pub use exec::worker::watchdog::set_shortest_hang;
 
 /// Runs `dst` for the given systems, using the process's arguments and terminal, and returns the exit code.
 ///
-/// Call this from the `main` function of your binary. The built-in systems, such as `programs`, are always available.
+/// Call this from the `main` function of your binary. The built-in systems, such as `programs`, need [`plug_in`].
 pub fn main(systems: Vec<Box<dyn DynSystem>>) -> ExitCode {
     commands::main(&systems).into()
 }

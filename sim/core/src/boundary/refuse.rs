@@ -23,15 +23,11 @@ impl Kind {
     /// The reason for the refusal, and the replacement.
     fn help(self) -> &'static str {
         match self {
-            Kind::Files => {
-                "real files are not part of a run: use `seedbed::fs`, or run the code as a `seedbed::program`"
-            }
+            Kind::Files => "real files are not part of a run: use `seedbed::fs`, or run the code as a program",
             Kind::Sockets => {
-                "real sockets and pipes are not part of a run: use `seedbed::net`, `seedbed::rpc` or `seedbed::program`"
+                "real sockets and pipes are not part of a run: use `seedbed::net`, `seedbed::rpc` or a program"
             }
-            Kind::Threads => {
-                "a run has only one thread: use `seedbed::task::spawn`, or run the code as a `seedbed::program`"
-            }
+            Kind::Threads => "a run has only one thread: use `seedbed::task::spawn`, or run the code as a program",
             Kind::Processes => "a run has only one process: add a node with its own role instead",
             Kind::Sleeps => {
                 "it blocks the simulator in real time, and no virtual time passes: use `seedbed::time::sleep`"

@@ -1,8 +1,7 @@
-//! All that the simulator, the harness and the commands know about programs.
+//! What the simulator and the harness know about programs.
 //!
-//! The loader and the model of Linux are compiled only with the feature `programs`, and only for x86-64 Linux. They
-//! implement the first two traits below. A system reaches them by declaring an executable, so a system without one
-//! needs neither.
+//! The loader and the model of Linux lie above this crate, and implement the first two traits below. A system reaches
+//! them by declaring an executable, so a system without one needs neither.
 //!
 //! | items | purpose |
 //! |---|---|
@@ -16,6 +15,8 @@
 
 mod executables;
 mod files;
+#[doc(hidden)]
+pub mod image;
 mod user;
 
 use std::fmt::Debug;
@@ -42,7 +43,7 @@ pub struct Choices {
     pub has_generated_code: bool,
 }
 
-/// An executable that a system declares. `seedbed::program::Executable` implements it.
+/// An executable that a system declares. `seedbed_programs::program::Executable` implements it.
 pub trait DynExecutable: Debug + Send + Sync {
     /// Returns the name by which nodes start it.
     fn name(&self) -> &str;

@@ -105,7 +105,7 @@ impl Program {
     /// relative, it is resolved like that of a mount.
     ///
     /// ```
-    /// let server = seedbed::program::Program::new("redis-server").root("images/redis");
+    /// let server = seedbed_programs::program::Program::new("redis-server").root("images/redis");
     /// ```
     pub fn root(mut self, directory: impl Into<PathBuf>) -> Program {
         self.0.root_directory = Some(directory.into());
@@ -162,7 +162,7 @@ impl Program {
     /// defaults to the user's home directory. An unknown name ends the run with an error of the harness.
     ///
     /// ```
-    /// let server = seedbed::program::Program::new("redis-server").root("images/redis").user("redis");
+    /// let server = seedbed_programs::program::Program::new("redis-server").root("images/redis").user("redis");
     /// ```
     pub fn user(mut self, user: &str) -> Program {
         self.0.user = Some(user.to_owned());
@@ -230,7 +230,7 @@ impl Program {
     /// without accepting other exits with the same code.
     ///
     /// ```
-    /// let server = seedbed::program::Program::new("server").exit_cause("bad-log", "cannot read the log");
+    /// let server = seedbed_programs::program::Program::new("server").exit_cause("bad-log", "cannot read the log");
     /// ```
     pub fn exit_cause(mut self, cause: &str, text: &str) -> Program {
         self.0.causes.push((text.to_owned(), cause.to_owned()));

@@ -8,8 +8,8 @@ use std::sync::{Mutex, PoisonError};
 
 use seedbed_core::programs::{CodeMap, DynExecutable, ExecutableError, Executables, Runtime, UserStreams};
 use serde::{Deserialize, Serialize};
+use toolchains::build::{GoCommand, TestTarget, build_binary};
 
-use super::GoCommand;
 use crate::binfmt::watched_functions;
 use crate::paths::installation;
 use crate::process::Spawn;
@@ -106,9 +106,9 @@ impl Executable {
     fn locate(&self) -> Result<PathBuf, ExecutableError> {
         Linux.check_host()?;
         let path = match &self.source {
-            Source::Cargo(directory, bin) => super::cargo::build(directory, bin)?,
+            Source::Cargo(directory, bin) => build_binary(directory, bin)?,
             Source::Tests(directory, flags) => {
-                let found = super::TestTarget::build(directory, flags)?.into_iter().find(|it| it.name == self.name);
+                let found = TestTarget::build(directory, flags)?.into_iter().find(|it| it.name == self.name);
                 found.ok_or_else(|| ExecutableError(format!("`cargo test` has no target `{}`", self.name)))?.path
             }
             Source::GoTests(go, import_path) => go.build(import_path)?,

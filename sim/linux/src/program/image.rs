@@ -18,7 +18,8 @@ use crate::host::files::to_text;
 ///
 /// ```
 /// use std::time::Duration;
-/// use seedbed::{fs, program::DiskImage, simulate};
+/// use seedbed::{fs, simulate};
+/// use seedbed_programs::program::DiskImage;
 ///
 /// let second = Duration::from_secs(1);
 /// let prepare = || async { fs::write("settings", "fast").await.and(DiskImage::capture().await) };

@@ -12,7 +12,7 @@
 //!
 //! ```
 //! use std::time::Duration;
-//! use seedbed::program::{Executable, Program};
+//! use seedbed_programs::program::{Executable, Program};
 //!
 //! Executable::installed("date").prepare()?;
 //! let run = seedbed::simulate(1, |sim| {
@@ -271,22 +271,16 @@
 //! - A host process can execute only one run with programs at a time, because programs are loaded at fixed addresses.
 //!   Other runs wait for their turn.
 
-mod cargo;
 mod command;
 mod debugger;
 mod executable;
-mod go;
-mod go_helpers;
 mod image;
-mod test_target;
-mod tool;
 
 pub use command::{Child, MainProcessKilled, Program};
 pub use debugger::{running_thread, stop_debugger};
 pub use executable::{Executable, code_map, files_of, interpreter_of, read_host_file};
-pub use go::{GoCommand, GoPackage, scratch_directory};
 pub use image::DiskImage;
 pub use seedbed_core::programs::ExecutableError;
-pub use test_target::TestTarget;
+pub use toolchains::build::{GoCommand, GoPackage, TestTarget};
 
 pub use crate::host::owners::OWNERS;

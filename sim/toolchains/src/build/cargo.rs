@@ -83,7 +83,7 @@ fn tool(name: &str, directory: &Path) -> Command {
 }
 
 /// Builds a binary, and returns its path. A terminal shows Cargo's progress.
-pub(super) fn build(directory: &Path, bin: &str) -> Result<PathBuf, ExecutableError> {
+pub fn build_binary(directory: &Path, bin: &str) -> Result<PathBuf, ExecutableError> {
     let failed = |why: String| ExecutableError(format!("cannot build `{bin}` in {}: {why}", directory.display()));
     let workspace = Workspace::open(directory, &[]).map_err(failed)?;
     let mut cargo = workspace.cargo("build");

@@ -39,7 +39,7 @@ pub struct GoPackage {
     #[serde(skip)]
     pub tests: Option<Vec<String>>,
     /// The paths at which its tests expect commands or plugins that are built from single Go files of the module, as
-    /// in the labs of MIT 6.5840. See [`Executable::go_helper`](super::Executable::go_helper).
+    /// in the labs of MIT 6.5840. See [`GoCommand::build_helper`].
     #[serde(skip)]
     pub helpers: Vec<PathBuf>,
     #[serde(rename = "Match")]
@@ -120,7 +120,7 @@ impl GoCommand {
     }
 
     /// Builds the tests of a package below the [`scratch_directory`], and returns the path of their executable.
-    pub(super) fn build(&self, import_path: &str) -> Result<PathBuf, ExecutableError> {
+    pub fn build(&self, import_path: &str) -> Result<PathBuf, ExecutableError> {
         let failed = |why: String| ExecutableError(format!("cannot build the tests of `{import_path}`: {why}"));
         let path = self.output_path(&format!("{import_path}.test")).map_err(|error| failed(error.to_string()))?;
         let mut go = self.command();
@@ -135,7 +135,7 @@ impl GoCommand {
     }
 
     /// Builds a [helper](GoPackage::helpers) below the [`scratch_directory`], and returns the path of the result.
-    pub(super) fn build_helper(&self, helper: &Path) -> Result<PathBuf, ExecutableError> {
+    pub fn build_helper(&self, helper: &Path) -> Result<PathBuf, ExecutableError> {
         let source = helper.with_extension("go");
         let failed = |why: String| ExecutableError(format!("cannot build `{}`: {why}", source.display()));
         let name = format!("helpers/{}", helper.file_name().unwrap_or_default().display());

@@ -4,8 +4,6 @@ use std::io::Write;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, Stdio};
 
-use crate::abi::signal::signal_name;
-
 /// Runs a command with the given standard input, and returns its standard output. If the command fails, the error is
 /// its standard error, provided that the caller has piped it. If there is no such text, or if a signal has ended the
 /// command, the error says how it ended.
@@ -24,8 +22,8 @@ pub(super) fn output(command: &mut Command, input: &str) -> Result<String, Strin
         return Ok(text(&output.stdout));
     }
     let error = text(&output.stderr);
-    if let Some(signal) = output.status.signal() {
-        return Err(format!("{program} was terminated by {}\n{error}", signal_name(signal)).trim_end().to_owned());
+    if output.status.signal().is_some() {
+        return Err(format!("{program} was terminated by {}\n{error}", output.status).trim_end().to_owned());
     }
     if error.is_empty() {
         return Err(format!("{program} failed with {}; see any error above", output.status));
@@ -41,8 +39,8 @@ mod tests {
     fn the_error_says_how_a_silent_or_killed_tool_ended() {
         let error = |line| output(Command::new("sh").args(["-c", line]).stderr(Stdio::piped()), "").unwrap_err();
         assert_eq!(error("exit 3"), "sh failed with exit status: 3; see any error above");
-        assert_eq!(error("kill -KILL $$"), "sh was terminated by SIGKILL");
-        assert_eq!(error("echo compiling >&2; kill -KILL $$"), "sh was terminated by SIGKILL\ncompiling");
+        assert_eq!(error("kill -KILL $$"), "sh was terminated by signal: 9 (SIGKILL)");
+        assert_eq!(error("echo compiling >&2; kill -KILL $$"), "sh was terminated by signal: 9 (SIGKILL)\ncompiling");
         assert_eq!(error("echo wrong >&2; exit 1"), "\nwrong");
     }
 }

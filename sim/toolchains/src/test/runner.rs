@@ -28,7 +28,8 @@ impl Runner {
         judge.verdict(Ending { code, is_by_main_thread: None }) == Verdict::Passed
     }
 
-    pub(super) fn judge(self, tests: &[String]) -> Box<dyn Judge> {
+    /// Returns a reader for the output of one execution of these tests.
+    pub fn judge(self, tests: &[String]) -> Box<dyn Judge> {
         match self {
             Runner::Cargo => Box::new(Libtest::default()),
             Runner::Go => Box::new(GoTesting::new(tests)),
@@ -39,14 +40,17 @@ impl Runner {
 
 /// How a test executable has ended.
 #[derive(Clone, Copy)]
-pub(super) struct Ending {
+pub struct Ending {
+    /// The exit code.
     pub code: i32,
     /// Whether its main thread called `exit`, if that is known.
     pub is_by_main_thread: Option<bool>,
 }
 
+/// The result of one execution.
 #[derive(Debug, PartialEq)]
-pub(super) enum Verdict {
+pub enum Verdict {
+    /// All selected tests have passed.
     Passed,
     /// Nothing was tested, for this reason.
     Skipped(&'static str),
@@ -72,8 +76,11 @@ impl Verdict {
 /// The framework shares its output with the test, with threads that outlive it, and with child processes that run the
 /// same framework. So a line of the framework may follow other text without a line break, and others may print lines
 /// that look like it.
-pub(super) trait Judge {
+pub trait Judge {
+    /// Takes the next line of the output.
     fn read(&mut self, line: &str);
+
+    /// Returns the verdict, once the executable has ended.
     fn verdict(&self, ending: Ending) -> Verdict;
 }
 
@@ -126,11 +133,16 @@ impl Judge for Libtest {
 
 /// The last thing that Go's `testing` package has printed about a test.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum GoState {
+pub enum GoState {
+    /// Nothing yet.
     NotBegun,
+    /// `=== RUN`
     Running,
+    /// `--- PASS`
     Passed,
+    /// `--- SKIP`
     Skipped,
+    /// `--- FAIL`
     Failed,
 }
 
@@ -152,7 +164,7 @@ impl GoTesting {
 }
 
 /// The test that a line such as `--- PASS: TestA (0.00s)` or `=== RUN   TestA` is about, and its new state.
-pub(super) fn go_event(line: &str) -> Option<(&str, GoState)> {
+pub fn go_event(line: &str) -> Option<(&str, GoState)> {
     // The line is read from its end, since anything may precede it. An unfinished escape sequence there even swallows
     // the text up to and including the first letter, so the words are matched without that letter.
     if let Some((before, name)) = split_result(line) {

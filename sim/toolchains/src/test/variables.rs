@@ -19,6 +19,7 @@ pub fn provide_variables(variables: BTreeMap<String, String>) {
     *PROVIDED.lock().unwrap_or_else(PoisonError::into_inner) = variables;
 }
 
-pub(super) fn get(name: &str) -> Option<String> {
+/// Returns one of the [`variables`].
+pub fn get(name: &str) -> Option<String> {
     PROVIDED.lock().unwrap_or_else(PoisonError::into_inner).get(name).cloned().or_else(|| env::var(name).ok())
 }

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use seedbed::program::Program;
+use seedbed_programs::program::Program;
 use seedbed::sync::{mpsc, oneshot};
 use seedbed::task;
 use shell::protocol::{Call, Line, Outcome};

@@ -45,7 +45,7 @@ use std::rc::Rc;
 use schemars::JsonSchema;
 use seedbed::check::{ImageCheck, Violation};
 use seedbed::event::On;
-use seedbed::program::Executable;
+use seedbed_programs::program::Executable;
 use seedbed::system::Swarm;
 use seedbed::{Cluster, Manifest, Phase, System, Time, rand};
 use serde::{Deserialize, Serialize};
@@ -56,6 +56,7 @@ use checks::{Durability, Survives, unexpected_error};
 use engine::EngineHandle;
 
 fn main() -> ExitCode {
+    tools::plug_in(&seedbed_programs::Plugin);
     tools::main(vec![Box::new(Storage::default())])
 }
 

@@ -10,8 +10,8 @@ use std::time::Duration;
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;
 use seedbed::net::LinkConfig;
-use seedbed::program::{Executable, Program};
 use seedbed::{Latency, Simulation, Time};
+use seedbed_programs::program::{Executable, Program};
 
 const SERVICES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../services");
 const REQUESTS: u32 = 50_000;

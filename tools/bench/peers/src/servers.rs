@@ -16,7 +16,7 @@ use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::signal::{Signal, kill};
 use nix::sys::time::TimeValLike;
 use nix::unistd::Pid;
-use seedbed::program::{Executable, Program};
+use seedbed_programs::program::{Executable, Program};
 
 const APPS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../systems/apps");
 

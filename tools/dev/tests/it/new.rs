@@ -248,7 +248,7 @@ fn a_new_crate_compiles() {
     assert!(checked.status.success(), "{}", String::from_utf8_lossy(&checked.stderr));
     assert_eq!(String::from_utf8_lossy(&checked.stderr), "", "there is no warning");
     let locked = fs::read_to_string(crate_directory.join("Cargo.lock")).unwrap();
-    assert!(["seedbed-loader", "seedbed-linux", "seedbed-builtin"].iter().all(|name| !locked.contains(name)));
+    assert!(["seedbed-loader", "seedbed-linux", "seedbed-programs"].iter().all(|name| !locked.contains(name)));
     assert!(crate_directory.join("scenarios/my_lock/swarm.toml").exists());
     let text = fs::read_to_string(crate_directory.join("src/main.rs")).unwrap();
     assert!(text.contains("struct MyLock;") && !text.contains("first_lock") && !text.contains("FirstLock"));

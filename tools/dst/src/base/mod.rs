@@ -9,6 +9,5 @@ pub(crate) mod files;
 pub(crate) mod observer;
 pub(crate) mod output;
 pub(crate) mod stop;
-#[cfg(programs)]
 pub(crate) mod supervisor;
 pub(crate) mod text;

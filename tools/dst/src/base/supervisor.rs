@@ -18,7 +18,6 @@ use std::process::{self, Child, Command, ExitStatus};
 use std::{env, fs, io};
 
 use anyhow::{Context, Result};
-use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::waitpid;
 use nix::unistd::{Pid, getpid, getppid, setpgid};
@@ -138,8 +137,13 @@ fn wait_for_supervisor(supervisor: &mut Command) -> Result<ExitStatus> {
 /// The body of a supervisor: runs the command until it ends or a signal arrives, and then kills all descendants.
 fn supervise(parent: Pid, command: &mut Command) -> Result<ExitStatus> {
     let mut signals = signals()?;
-    prctl::set_child_subreaper(true).context("the host denies prctl(PR_SET_CHILD_SUBREAPER)")?;
-    prctl::set_pdeathsig(Signal::SIGTERM).context("the host denies prctl(PR_SET_PDEATHSIG)")?;
+    // Only Linux runs programs, so no other host gets here.
+    #[cfg(target_os = "linux")]
+    {
+        use nix::sys::prctl;
+        prctl::set_child_subreaper(true).context("the host denies prctl(PR_SET_CHILD_SUBREAPER)")?;
+        prctl::set_pdeathsig(Signal::SIGTERM).context("the host denies prctl(PR_SET_PDEATHSIG)")?;
+    }
     // The parent-death signal is not sent if the parent had already exited when it was set; see prctl(2).
     anyhow::ensure!(getppid() == parent, "the process that requested this command has exited");
     let mut child = command.spawn().with_context(|| format!("cannot start `{}`", command.get_program().display()))?;

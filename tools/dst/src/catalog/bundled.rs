@@ -15,6 +15,7 @@ use std::{fs, io};
 
 use anyhow::{Context, Result, ensure};
 use seedbed::host::Executables;
+use seedbed::host::image::image_digests;
 use seedbed::{DynSystem, Report};
 use serde::{Deserialize, Serialize};
 
@@ -22,7 +23,6 @@ use crate::base::exit::BadInput;
 use crate::base::files;
 use crate::base::observer::{Observer, Silent};
 use crate::catalog::executables::{self, DIRECTORY, hash_of};
-use crate::catalog::programs::image_digests;
 
 /// The name of the file that lists the copies.
 pub(crate) const MANIFEST: &str = "programs.json";

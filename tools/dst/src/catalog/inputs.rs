@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 
 use seedbed::host::Executables;
+use seedbed::host::image::image_digests;
 use seedbed::scenario::ScenarioFile;
 use seedbed::{DynSystem, Report};
 
 use crate::base::build::Build;
-use crate::catalog::programs::image_digests;
 
 /// The name and the hash of each input, in the order of their first use. A missing file has no hash.
 fn of(system: &dyn DynSystem, report: &Report) -> Vec<(String, Option<String>)> {

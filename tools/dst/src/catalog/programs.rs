@@ -1,45 +1,116 @@
-//! What the commands for all systems need of the layer that runs programs, and of the built-in systems.
-//!
-//! Only `dst test` and `dst maelstrom` use those crates directly, and they are left out with them. `present` and
-//! `absent` have the same items.
+//! How the commands reach the crate that runs programs: it is plugged in, or another `dst` has it, or it is missing.
 
-#[cfg_attr(programs, path = "present.rs")]
-#[cfg_attr(not(programs), path = "absent.rs")]
-mod layer;
+use std::env;
+use std::fs::File;
+use std::io;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::OnceLock;
 
-pub(crate) use layer::*;
+use seedbed::ProgramsPlugin;
+pub(crate) use toolchains::test::NAME as TEST;
 
 use crate::base::exit::BadInput;
 
 /// The name of the system that runs servers and applications.
 pub(crate) const PROGRAMS: &str = "programs";
 
-/// The name of the system whose scenarios `dst test` writes.
-pub(crate) const TEST: &str = "test";
-
 /// The names of the built-in systems, whether or not this build has them.
 pub(crate) const SYSTEMS: [&str; 3] = [PROGRAMS, "maelstrom", TEST];
 
-/// Why this build runs no programs, and what to do. `None` if it runs them.
-pub(crate) fn why_absent() -> Option<String> {
-    use std::env::consts::{ARCH, OS};
-    if cfg!(programs) {
-        None
-    } else if cfg!(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")) {
-        Some("this `dst` was built without them: add the feature `programs` to `seedbed-tools` in Cargo.toml".into())
-    } else {
-        Some(format!("they need x86-64 Linux with glibc, but this `dst` is for {ARCH} {OS}: use such a host or a VM"))
+const HOST_RUNS_PROGRAMS: bool = cfg!(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"));
+
+/// Who runs the programs of this `dst`.
+enum Provider {
+    Plugin(&'static dyn ProgramsPlugin),
+    /// The executable that this function builds.
+    Delegate(fn() -> io::Result<PathBuf>),
+}
+
+static PROVIDER: OnceLock<Provider> = OnceLock::new();
+
+/// The original standard output, if this process exists only for one command, and so may be replaced.
+static STDOUT: OnceLock<File> = OnceLock::new();
+
+/// Lets this `dst` run unmodified programs. Call it before [`main`](crate::main); only the first call has an effect.
+///
+/// ```no_run
+/// fn main() -> std::process::ExitCode {
+///     seedbed_tools::plug_in(&seedbed_programs::Plugin);
+///     seedbed_tools::main(Vec::new())
+/// }
+/// ```
+pub fn plug_in(programs: &'static dyn ProgramsPlugin) {
+    PROVIDER.get_or_init(|| Provider::Plugin(programs));
+}
+
+/// Leaves unmodified programs to another `dst`, as an alternative to [`plug_in`].
+///
+/// When a command of [`main`](crate::main) first needs programs, it calls `build`, which returns the path of that
+/// executable. The executable then replaces this process, and gets the same arguments. An error of `build` is shown to
+/// the user, and the exit code is 2.
+pub fn delegate_programs(build: fn() -> io::Result<PathBuf>) {
+    PROVIDER.get_or_init(|| Provider::Delegate(build));
+}
+
+/// Declares that a delegate may replace this process, and write to this standard output.
+pub(crate) fn allow_delegation(stdout: File) {
+    STDOUT.get_or_init(|| stdout);
+}
+
+/// The plugin, if this executable has it.
+pub(crate) fn plugin() -> Option<&'static dyn ProgramsPlugin> {
+    match PROVIDER.get()? {
+        Provider::Plugin(plugin) => Some(*plugin),
+        Provider::Delegate(_) => None,
     }
 }
 
-/// Refuses something that needs programs, if this build runs none.
+/// Returns the plugin, or replaces this process by a `dst` that has it. That starts the command again, so a command
+/// must call this function before it prints or changes anything.
 ///
 /// # Errors
 ///
-/// If it runs none.
-pub(crate) fn require(what: &str) -> anyhow::Result<()> {
-    match why_absent() {
-        Some(help) => Err(BadInput::error(format!("{what} runs programs, which are not available"), help)),
-        None => Ok(()),
+/// If programs are not available. `what` names the thing that needs them.
+pub(crate) fn require(what: &str) -> Result<&'static dyn ProgramsPlugin, BadInput> {
+    // A build that has failed is not repeated for each scenario.
+    static FAILURE: OnceLock<io::Error> = OnceLock::new();
+
+    let help = match (PROVIDER.get(), STDOUT.get()) {
+        (Some(Provider::Plugin(plugin)), _) => return Ok(*plugin),
+        _ if !HOST_RUNS_PROGRAMS => {
+            use env::consts::{ARCH, OS};
+            format!("they need x86-64 Linux with glibc, but this `dst` is for {ARCH} {OS}: use such a host or a VM")
+        }
+        (Some(Provider::Delegate(build)), Some(stdout)) => FAILURE.get_or_init(|| delegate(*build, stdout)).to_string(),
+        _ => "add `seedbed-programs` to Cargo.toml, and call `seedbed_tools::plug_in(&seedbed_programs::Plugin)` at \
+              the start of `main`"
+            .to_owned(),
+    };
+    Err(BadInput { title: format!("{what} needs programs, which are not available"), help })
+}
+
+/// Whether [`require`] would pass the command to another `dst`.
+pub(crate) fn are_delegated() -> bool {
+    HOST_RUNS_PROGRAMS && matches!(PROVIDER.get(), Some(Provider::Delegate(_)))
+}
+
+/// Returns only if it fails, like execve(2).
+fn delegate(build: fn() -> io::Result<PathBuf>, stdout: &File) -> io::Error {
+    match (build(), stdout.try_clone()) {
+        (Ok(executable), Ok(stdout)) => Command::new(executable).args(env::args_os().skip(1)).stdout(stdout).exec(),
+        (Err(error), _) | (_, Err(error)) => error,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_build_without_programs_knows_the_names_of_the_built_in_systems() {
+        let names = Vec::from_iter(seedbed_programs::Plugin.systems().iter().map(|system| system.description().name));
+        assert_eq!(names, SYSTEMS);
     }
 }

@@ -75,7 +75,7 @@ impl<'a> Registry<'a> {
                 Some(system) => system,
                 None => return Some(entry),
             },
-            None => programs::system_of(draft)?,
+            None => programs::plugin()?.system_of(draft)?,
         };
         let table = draft.source().text().parse::<toml::Table>().ok().and_then(|mut file| file.remove("system"));
         let mut declared = self.declared.lock().unwrap_or_else(PoisonError::into_inner);
@@ -88,8 +88,10 @@ impl<'a> Registry<'a> {
     /// The built-in systems, without the declarations of any scenario. A registered system hides a built-in one of the
     /// same name.
     pub(crate) fn built_in(&self) -> impl Iterator<Item = &Entry<'a>> {
-        static ALL: LazyLock<Vec<Entry<'_>>> =
-            LazyLock::new(|| programs::systems().into_iter().map(|system| Entry::new(Box::leak(system))).collect());
+        static ALL: LazyLock<Vec<Entry<'_>>> = LazyLock::new(|| {
+            let systems = programs::plugin().into_iter().flat_map(|plugin| plugin.systems());
+            systems.map(|system| Entry::new(Box::leak(system))).collect()
+        });
         ALL.iter().filter(|entry| self.get(&entry.description.name).is_none()).map(|entry| -> &Entry<'a> { entry })
     }
 
@@ -188,6 +190,7 @@ mod tests {
 
     #[test]
     fn a_program_without_native_systems_knows_the_mutations() {
+        programs::plug_in(&seedbed_programs::Plugin);
         let names: Vec<String> = Mutation::ALL.iter().map(|mutation| mutation.name().to_owned()).collect();
         Registry::new(&[]).check_planted(&names).unwrap();
         assert!(Registry::new(&[]).check_planted(&["world.unknown".to_owned()]).is_err());

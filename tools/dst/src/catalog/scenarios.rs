@@ -8,6 +8,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use seedbed::Scenario;
 use seedbed::host::DynExecutable;
+use seedbed::host::image::image_named;
 use seedbed::scenario::{Diagnostic, Draft, Replay, ScenarioError, suggest};
 use seedbed::system::Description;
 use twox_hash::XxHash3_128;
@@ -271,7 +272,7 @@ fn unusable(draft: &Draft, system: &Description) -> Vec<Diagnostic> {
     };
     let command = |executable: &Arc<dyn DynExecutable>| {
         let problem = Diagnostic::error(executable.prepare().err()?.to_string());
-        if let Some(image) = programs::image_named(executable.name()) {
+        if let Some(image) = image_named(executable.name()) {
             let help =
                 "build, pull or save the image anew; a path begins with `/`, or with `.` for the working directory";
             return Some(problem.at(place_of(image)?).label("cannot run").help(help));
@@ -287,14 +288,14 @@ fn unusable(draft: &Draft, system: &Description) -> Vec<Diagnostic> {
     if commands.is_empty() { Vec::from_iter(missing_mount(system).and_then(mount)) } else { commands }
 }
 
-/// The error for a system that this `dst` does not have.
+/// The error for a system that this `dst` does not have. For a built-in one, another `dst` may take over instead.
 fn missing_system(name: &str, registry: &Registry<'_>) -> Diagnostic {
     if registry.is_built_in(name)
-        && let Some(help) = programs::why_absent()
+        && let Err(BadInput { title, help }) = programs::require("this scenario")
     {
-        return Diagnostic::error("programs are not available").label("this system runs programs").help(help);
+        return Diagnostic::error(title).label("this system runs programs").help(help);
     }
-    let names = registry.names().chain(registry.built_in().map(|entry| &*entry.description.name));
+    let names = registry.names().chain(programs::SYSTEMS);
     let help = help_for_omitted(name).unwrap_or_else(|| suggest(name, "systems", names));
     Diagnostic::error(format!("unknown system `{name}`")).label("no system has this name").help(help)
 }
@@ -351,6 +352,7 @@ mod tests {
 
     #[test]
     fn a_missing_command_or_mount_is_one_error_that_names_the_packages() {
+        programs::plug_in(&seedbed_programs::Plugin);
         let draft = Draft::new(Source::new("s.toml", "[system]\nname = \"programs\"\n"));
         let mut system = Registry::new(&[]).of(&draft).unwrap().description.clone();
         system.packages = vec!["one".to_owned(), "two".to_owned()];
@@ -359,7 +361,7 @@ mod tests {
             [(None, "cannot mount `/no/such/directory`"), (Some("no-such-command"), "no-such-command")]
         {
             if let Some(command) = command {
-                system.executables.push(Arc::new(seedbed::program::Executable::installed(command)));
+                system.executables.push(Arc::new(seedbed_programs::program::Executable::installed(command)));
             }
             let error = ScenarioError::new(draft.source().clone(), unusable(&draft, &system)).to_string();
             assert!(error.contains(title), "{error}");

@@ -13,7 +13,6 @@ mod explain;
 mod export;
 mod flags;
 mod list;
-#[cfg(programs)]
 mod maelstrom;
 mod man;
 mod new;
@@ -27,11 +26,10 @@ mod shrink;
 #[cfg(test)]
 mod surface;
 mod sweep;
-#[cfg(programs)]
 mod test;
 mod wrap;
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use anyhow::{Result, anyhow};
@@ -65,10 +63,8 @@ enum Command {
     /// Run scenarios with many seeds, and report the bugs found
     Sweep(Box<sweep::SweepArgs>),
     /// Run existing Rust or Go tests in the simulator with many seeds
-    #[cfg(programs)]
     Test(Box<test::TestArgs>),
     /// Test a node written for Jepsen's Maelstrom, using Maelstrom's options
-    #[cfg(programs)]
     Maelstrom(Box<maelstrom::MaelstromArgs>),
     /// Reproduce a run from its seed, and print its faults or its trace
     Replay(replay::ReplayArgs),
@@ -157,8 +153,9 @@ format, see the Seedbed book, which a release archive contains in share/seedbed/
 
 /// Runs the command of this process, on its terminal.
 pub(crate) fn main(systems: &[Box<dyn DynSystem>]) -> Exit {
-    #[cfg(programs)]
-    if let Err(error) = crate::base::supervisor::intercept() {
+    if programs::plugin().is_some()
+        && let Err(error) = crate::base::supervisor::intercept()
+    {
         return error::print(&error, &Console::of_worker());
     }
     // The alias `cargo dst` exists to add native systems. So a program without any is an installed `dst`.
@@ -166,11 +163,17 @@ pub(crate) fn main(systems: &[Box<dyn DynSystem>]) -> Exit {
         text::disable_alias();
     }
     let is_worker = std::env::args_os().nth(1).is_some_and(|command| command == process::COMMAND);
-    let console = if is_worker { Ok(Console::of_worker()) } else { Console::terminal() };
+    let console = if is_worker { Ok(Console::of_worker()) } else { open_terminal() };
     match &console {
         Ok(console) => run(std::env::args_os().collect(), systems, console, Workers::Processes),
         Err(error) => error::print(error, &Console::of_worker()),
     }
+}
+
+fn open_terminal() -> Result<Console> {
+    let console = Console::terminal()?;
+    programs::allow_delegation(console.raw_stdout()?);
+    Ok(console)
 }
 
 /// Parses the arguments, runs the command, and prints its error.
@@ -181,7 +184,8 @@ pub(crate) fn run(
     workers: Workers,
 ) -> Exit {
     if let [_, command, flags @ ..] = &mut args[..]
-        && let Err(error) = before_parsing(command, flags)
+        && command == "test"
+        && let Err(error) = test::respell(flags)
     {
         return error::print(&error, console);
     }
@@ -201,27 +205,12 @@ pub(crate) fn run(
     done.unwrap_or_else(|error| error::print(&error, console))
 }
 
-/// Refuses the commands that this build lacks, and lets `dst test` accept flags as Go spells them.
-#[cfg_attr(not(programs), expect(unused_variables))]
-fn before_parsing(command: &OsStr, flags: &mut [OsString]) -> Result<()> {
-    if command == "test" || command == "maelstrom" {
-        programs::require(&format!("`dst {}`", command.display()))?;
-    }
-    #[cfg(programs)]
-    if command == "test" {
-        test::respell(flags)?;
-    }
-    Ok(())
-}
-
 fn dispatch(command: Command, systems: &[Box<dyn DynSystem>], console: &Console, workers: Workers) -> Result<Exit> {
     let registry = Registry::new(systems);
     match command {
         Command::List(args) => list::run(&args, &registry, console),
         Command::Sweep(args) => sweep::run(&args, &registry, console, workers),
-        #[cfg(programs)]
         Command::Test(args) => test::run(&args, &registry, console, workers),
-        #[cfg(programs)]
         Command::Maelstrom(args) => maelstrom::run(*args, &registry, console, workers),
         Command::Replay(args) => replay::run(&args, &registry, console, workers),
         Command::Explain(args) => explain::run(&args, &registry, console, workers),

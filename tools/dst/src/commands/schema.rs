@@ -4,6 +4,7 @@ use anyhow::{Context, Result};
 use seedbed::DynSystem;
 
 use crate::base::exit::Exit;
+use crate::catalog::programs;
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 
@@ -22,6 +23,9 @@ the Seedbed book. The schema includes the parameters of the systems, so regenera
 ///
 /// If the output cannot be written.
 pub(crate) fn run(registry: &Registry<'_>, console: &Console) -> Result<Exit> {
+    if programs::are_delegated() {
+        programs::require("the schema")?;
+    }
     let entries = registry.entries().iter().chain(registry.built_in());
     let systems: Vec<&dyn DynSystem> = entries.map(|entry| entry.system).collect();
     let schema = seedbed::scenario::schema(&systems);

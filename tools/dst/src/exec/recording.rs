@@ -10,6 +10,7 @@ use seedbed::{DynSystem, Failure, Report, RunOptions};
 
 use crate::base::exit::BadScenarios;
 use crate::base::text;
+use crate::catalog::programs;
 use crate::exec::window::Window;
 use crate::exec::worker::task::{self, Task};
 
@@ -55,7 +56,7 @@ impl Recording {
         let plan = task.plan(seed).map_err(BadScenarios::from)?;
         let nodes = nodes(task.system, &plan)?;
         let RecordOptions { last, mut listener, payloads, frozen: freeze } = options;
-        let has_suite = plan.system_params().get("roles").and_then(|roles| roles.get("client")?.get("tests")).is_some();
+        let has_suite = programs::plugin().is_some_and(|plugin| plugin.has_suite(&plan));
         let kept = Arc::new(Mutex::new(Window::new(last, has_suite)));
         let sink = kept.clone();
         let keep = move |record| {

@@ -27,7 +27,6 @@ pub(crate) mod run;
 pub(crate) mod shrink;
 pub(crate) mod sweep;
 pub(crate) mod table;
-#[cfg(programs)]
 pub(crate) mod test;
 pub(crate) mod trends;
 pub(crate) mod unmatched;

@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Result;
 use seedbed::{Failure, FailureKind, Report};
 use serde::{Deserialize, Serialize};
+use toolchains::test::is_test_failure;
+use toolchains::test::suite::is_suite_failure;
 
 use crate::analysis::file_systems::{FileSystems, Inquiry, SWEEP_BUDGET, Suspect, TRIALS};
-use crate::catalog::programs::{PROGRAMS, is_suite_failure, is_test_failure};
+use crate::catalog::programs::PROGRAMS;
 use crate::exec::batch::Batch;
 use crate::exec::recording;
 use crate::exec::subject::Subject;

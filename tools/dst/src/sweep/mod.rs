@@ -38,7 +38,6 @@ mod refresh;
 pub(crate) mod results;
 pub(crate) mod summary;
 pub(crate) mod tally;
-#[cfg(programs)]
 pub(crate) mod test;
 pub(crate) mod totals;
 pub(crate) mod trends;

@@ -12,13 +12,12 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
+use seedbed::host::image::ROOT;
 use tempfile::TempDir;
 
 use super::config;
 use super::store::{Store, sha256};
 use super::tree::Tree;
-
-pub(super) const ROOT: &str = "rootfs";
 
 pub(super) struct Cache(PathBuf);
 
@@ -80,9 +79,4 @@ impl Cache {
         }
         fs::read_link(link)
     }
-}
-
-/// The digest of an image, if this is the path of a configuration in the cache.
-pub(super) fn digest_of(path: &Path) -> Option<String> {
-    Some(format!("sha256:{}", path.file_name()?.to_str()?.strip_prefix("sha256-")?.strip_suffix(".json")?))
 }

@@ -23,18 +23,16 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use seedbed::host::image::{PREFIX, digest_of, root_of_image};
 use seedbed::host::{DynExecutable, ExecutableError, Executables, Runtime};
 use seedbed::node;
-use seedbed::program::{Executable, Program, read_host_file};
 use seedbed::scenario::Diagnostic;
 use seedbed::system::refuse;
+use seedbed_linux::program::{Executable, Program, read_host_file};
 
 use self::cache::Cache;
 use self::config::Config;
 use self::store::Store;
-
-/// The start of an image's name among the executables. It keeps the image `nginx` apart from the command `nginx`.
-const PREFIX: &str = "image ";
 
 /// An image as a scenario names it: a path that begins with `.` or `/`, or else a reference.
 #[derive(Debug)]
@@ -72,7 +70,7 @@ impl Image {
     pub(crate) fn open(&self) -> Unpacked {
         let path = Executables::provided().paths.remove(&self.name).expect("a run prepares its executables");
         // A file that is missing from the cache or a bundle shows when the program is started.
-        let config = cache::digest_of(&path).and_then(|_| config::parse(&read_host_file(&path).ok()?).ok());
+        let config = digest_of(&path).and_then(|_| config::parse(&read_host_file(&path).ok()?).ok());
         Unpacked { path, config: config.and_then(|file| file.config).unwrap_or_default() }
     }
 }
@@ -134,7 +132,7 @@ impl Unpacked {
 
     /// Gives a program the files, variables, user and working directory of the image.
     pub(crate) fn equip(&self, mut program: Program) -> Program {
-        if cache::digest_of(&self.path).is_none() {
+        if digest_of(&self.path).is_none() {
             return program.root(&self.path);
         }
         let Config { env, volumes, working_dir, user, .. } = &self.config;
@@ -149,20 +147,4 @@ impl Unpacked {
         }
         program.root(root_of_image(&self.path)).user(user.as_deref().filter(|user| !user.is_empty()).unwrap_or("0"))
     }
-}
-
-/// Returns an image as its scenario names it, given its name among the executables. Any other name gives `None`.
-pub fn image_named(name: &str) -> Option<&str> {
-    name.strip_prefix(PREFIX)
-}
-
-/// Returns the root directory of an image, given its path among the executables.
-pub fn root_of_image(path: &Path) -> PathBuf {
-    if cache::digest_of(path).is_some() { path.with_file_name(cache::ROOT) } else { path.to_owned() }
-}
-
-/// Returns the digest of each image among these names and paths of executables. It is the digest of the configuration,
-/// which covers the layers and does not depend on their compression. The specification calls it the *ImageID*.
-pub fn image_digests<'a>(executables: impl Iterator<Item = (&'a String, &'a PathBuf)>) -> BTreeMap<String, String> {
-    executables.filter_map(|(name, path)| Some((image_named(name)?.to_owned(), cache::digest_of(path)?))).collect()
 }

@@ -12,7 +12,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Component, Path, PathBuf};
 
 use filetime::FileTime;
-use seedbed::program::OWNERS;
+use seedbed_linux::program::OWNERS;
 use tar::EntryType;
 
 /// The name `.wh.NAME` removes `NAME` from the lower layers, and `.wh..wh..opq` removes all entries of its directory.

@@ -44,7 +44,7 @@ pub(crate) const NAME: &str = "maelstrom";
 pub(crate) struct Maelstrom(Table);
 
 impl Maelstrom {
-    fn executable(&self) -> Option<seedbed::program::Executable> {
+    fn executable(&self) -> Option<seedbed_linux::program::Executable> {
         let text = |key| self.0.get(key)?.as_str();
         crate::programs::Source { command: text("command"), bin: text("bin") }.executable()
     }

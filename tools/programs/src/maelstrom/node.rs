@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use std::rc::Rc;
 
 use seedbed::net::Datagram;
-use seedbed::program::{Child, Program};
 use seedbed::{codec, node, observe, select};
+use seedbed_linux::program::{Child, Program};
 use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 

@@ -6,9 +6,9 @@ use std::rc::Rc;
 
 use schemars::JsonSchema;
 use seedbed::check::transactions::{Isolation, Level, Order};
-use seedbed::program::Executable;
 use seedbed::scenario::{Diagnostic, suggest};
 use seedbed::{NodeId, Time};
+use seedbed_linux::program::Executable;
 use serde::{Deserialize, Serialize};
 
 use super::services::Services;

@@ -6,8 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use seedbed::program::Executable;
 use seedbed::scenario::Diagnostic;
+use seedbed_linux::program::Executable;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use toml::{Table, Value};

@@ -30,6 +30,7 @@ use std::collections::BTreeMap;
 use seedbed::scenario::Diagnostic;
 use seedbed::system::{ObligationKind, Swarm, skip_trial};
 use seedbed::{Client, Cluster, Date, FailureKind, Manifest, NoArgs, Phase, System};
+use toolchains::test::suite::ORACLE;
 
 use crate::image::Image;
 use base::template::CLIENT;
@@ -48,14 +49,6 @@ pub(crate) const NAME: &str = "programs";
 /// The values for the last argument of [`Manifest::named_event`]. A run fails if a required event never occurs.
 const REQUIRED: bool = true;
 const OPTIONAL: bool = false;
-
-/// The first part of the signatures that this system reports.
-const ORACLE: &str = "program";
-
-/// Whether a test in the JUnit report of a client has failed.
-pub fn is_suite_failure(kind: &FailureKind) -> bool {
-    matches!(kind, FailureKind::Violation { oracle, about } if oracle == ORACLE && about.starts_with(suite::TEST))
-}
 
 impl Programs {
     /// Declares what the nodes need from the host.

@@ -9,7 +9,6 @@ use std::future::pending;
 use std::rc::Rc;
 use std::time::Duration;
 
-use seedbed::program::Program;
 use seedbed::sync::mpsc;
 use seedbed::system::{
     Excuse, fail_as_not_ready, has_failed_permanently, has_had_disk_fault, note_excuse, note_hint, quiet_time_left,
@@ -17,6 +16,7 @@ use seedbed::system::{
 };
 use seedbed::trace::OutputStream;
 use seedbed::{NodeId, event, history, node, task, time};
+use seedbed_linux::program::Program;
 
 use crate::programs::base::template::{CLIENT, Node};
 use crate::programs::base::{Backoff, search};

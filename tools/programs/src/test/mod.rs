@@ -1,10 +1,7 @@
 //! The system `test`: an existing test, as a program on one node. `dst test` writes its scenarios.
 
 mod excerpt;
-pub(crate) mod output;
-pub(crate) mod runner;
 mod transcript;
-pub(crate) mod variables;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -14,49 +11,17 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use seedbed::history::{self, Op};
 use seedbed::host::Executables;
-use seedbed::program::{Child, Executable, GoCommand, Program};
 use seedbed::scenario::Diagnostic;
 use seedbed::sync::oneshot;
 use seedbed::{Client, Cluster, FailureKind, Manifest, NoArgs, Phase, System};
+use seedbed_linux::program::{Child, Executable, Program};
 use serde::{Deserialize, Serialize};
+use toolchains::build::GoCommand;
+use toolchains::test::runner::{Ending, Judge, Runner, Verdict};
+use toolchains::test::{FAILED, LEAKED, NAME, PANICKED, START, name_of_tests, variables};
 
 use crate::violations::{self, report_violation, report_violation_at};
-use runner::{Ending, Judge, Runner, Verdict};
 use transcript::{Bug, Transcript};
-
-pub(crate) const NAME: &str = "test";
-
-/// The workload with which seeds share the start of a test, in the setup phase.
-pub const START: &str = "start";
-
-/// The last parts of the signatures `test:failed`, `test:panic`, `test:timeout` and `test:leak`.
-const FAILED: &str = "failed";
-const PANICKED: &str = "panic";
-const TIMED_OUT: &str = "timeout";
-const LEAKED: &str = "leak";
-
-/// Whether the runner of a test has reported an ordinary failure, as opposed to a panic or a timeout.
-pub fn is_test_failure(kind: &FailureKind) -> bool {
-    matches!(kind, FailureKind::Violation { oracle, about } if oracle == NAME && about == FAILED)
-}
-
-/// Whether the runner of a test has ended it at its own time limit.
-pub fn is_test_timeout(kind: &FailureKind) -> bool {
-    matches!(kind, FailureKind::Violation { oracle, about } if oracle == NAME && about == TIMED_OUT)
-}
-
-/// Whether a test has passed, but has left goroutines blocked.
-pub fn is_test_leak(kind: &FailureKind) -> bool {
-    matches!(kind, FailureKind::Violation { oracle, about } if oracle == NAME && about == LEAKED)
-}
-
-/// Returns the name under which reports show the tests of one run.
-pub fn name_of_tests(tests: &[String]) -> String {
-    match tests {
-        [test] => test.clone(),
-        tests => format!("{} tests together", tests.len()),
-    }
-}
 
 /// How long a test may be busy before that counts as a livelock. A test may well be busy for seconds, and libtest too
 /// warns about one only after a minute.

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use regex_lite::Regex;
+use toolchains::test::output::{OutputPart, OutputParts};
+use toolchains::test::runner::{GoState, Runner, go_event};
 
 use super::excerpt::Excerpt;
-use super::output::{OutputPart, OutputParts};
-use super::runner::{GoState, Runner, go_event};
 
 /// The most bugs that are reported for one run.
 const MAX_BUGS: usize = 10;

@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use seedbed::program::Program;
+use seedbed_linux::program::Program;
 
 use crate::programs::subject;
 

@@ -25,7 +25,7 @@ use std::ops::Range;
 use std::process::Command;
 
 use seedbed::Policy;
-use seedbed::program::Program;
+use seedbed_linux::program::Program;
 
 use super::{built, run};
 

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 use seedbed::host::DynExecutable;
-use seedbed::program::Executable;
 use seedbed_core::observation::errnos::errnos_of;
 use seedbed_core::observation::families::family_of;
+use seedbed_linux::program::Executable;
 
 /// The errors that Linux returns although the manual omits them, each with the families of its calls.
 const UNDOCUMENTED: &[(&str, &[&str])] = &[

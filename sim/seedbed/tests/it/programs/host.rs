@@ -5,7 +5,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 use std::process::Command;
 
-use seedbed::program::{DiskImage, OWNERS};
+use seedbed_linux::program::{DiskImage, OWNERS};
 
 use super::*;
 

@@ -21,9 +21,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use seedbed::program::{Executable, Program};
 use seedbed::trace::{Kind, Recorder};
 use seedbed::{Policy, Sim, Simulated, Simulation};
+use seedbed_linux::program::{Executable, Program};
 
 const SECOND: Duration = Duration::from_secs(1);
 

@@ -59,7 +59,7 @@ impl Project {
     fn start<'a>(&self, args: impl IntoIterator<Item = &'a str>) -> Running {
         let output = tempfile::tempdir().unwrap();
         let [out, err] = ["out", "err"].map(|name| File::create(output.path().join(name)).unwrap());
-        let mut command = Command::new(env!("CARGO_BIN_EXE_dst"));
+        let mut command = Command::new(env!("CARGO_BIN_EXE_dst-programs"));
         Running {
             child: command.args(args).current_dir(&self.directory).stdout(out).stderr(err).spawn().unwrap(),
             output,

@@ -15,7 +15,7 @@ use std::process::Command;
 use self::emulator::{Fault, GitHub};
 use crate::root;
 
-const DST: &str = env!("CARGO_BIN_EXE_dst");
+const DST: &str = env!("CARGO_BIN_EXE_dst-programs");
 const NIGHTLY: &str = ".github/workflows/nightly.yml";
 const PULL_REQUEST: &str = ".github/workflows/pull-request.yml";
 

@@ -94,7 +94,7 @@ impl Dst {
 
     /// Runs `dst`. Its progress goes to the test's standard error.
     fn run(&self, line: &str) -> Ended {
-        let output = self.command(env!("CARGO_BIN_EXE_dst"), line).stderr(Stdio::inherit()).output().unwrap();
+        let output = self.command(env!("CARGO_BIN_EXE_dst-programs"), line).stderr(Stdio::inherit()).output().unwrap();
         Ended { line: line.to_owned(), code: output.status.code(), out: String::from_utf8(output.stdout).unwrap() }
     }
 

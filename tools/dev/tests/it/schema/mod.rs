@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 use serde_json::Value;
 
 pub(crate) static SCHEMA: LazyLock<Value> = LazyLock::new(|| {
-    let output = Command::new(env!("CARGO_BIN_EXE_dst")).arg("schema").output().unwrap();
+    let output = Command::new(env!("CARGO_BIN_EXE_dst-programs")).arg("schema").output().unwrap();
     assert!(output.status.success());
     serde_json::from_slice(&output.stdout).unwrap()
 });
@@ -101,7 +101,7 @@ fn beyond(bound: &Value, step: i64) -> Option<Value> {
 /// above them is an error at its place.
 #[test]
 fn a_number_out_of_its_bounds_is_an_error() {
-    let output = Command::new(env!("CARGO_BIN_EXE_dst")).args(["list", "--json"]).output().unwrap();
+    let output = Command::new(env!("CARGO_BIN_EXE_dst-programs")).args(["list", "--json"]).output().unwrap();
     let listing: Value = serde_json::from_slice(&output.stdout).unwrap();
     let directory = tempfile::tempdir().unwrap();
     let mut expected = Vec::new();
@@ -124,8 +124,11 @@ fn a_number_out_of_its_bounds_is_an_error() {
         }
     }
     assert!(expected.len() > 100, "{}", expected.len());
-    let output =
-        Command::new(env!("CARGO_BIN_EXE_dst")).args(["check", "--json"]).arg(directory.path()).output().unwrap();
+    let output = Command::new(env!("CARGO_BIN_EXE_dst-programs"))
+        .args(["check", "--json"])
+        .arg(directory.path())
+        .output()
+        .unwrap();
     let found: Vec<Value> =
         output.stdout.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()).collect();
     for (number, expected) in expected.iter().enumerate() {

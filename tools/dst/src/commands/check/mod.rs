@@ -75,7 +75,9 @@ pub(crate) fn run(args: &CheckArgs, registry: &Registry<'_>, console: &Console) 
     let mut totals = Totals { scenarios: paths.len(), ..Totals::default() };
     // Declarations belong to no scenario, so only a check of all scenarios includes them.
     let declared = if args.scenarios.is_empty() { declared::errors(registry) } else { Vec::new() };
-    for findings in paths.iter().map(|path| scenarios::examine(path, registry).findings).chain(declared) {
+    // Any file may pass the command to another `dst`, so nothing is printed until all have been read.
+    let examined: Vec<_> = paths.iter().map(|path| scenarios::examine(path, registry).findings).collect();
+    for findings in examined.into_iter().chain(declared) {
         totals.add(&findings);
         if args.json {
             for line in lines(&findings) {

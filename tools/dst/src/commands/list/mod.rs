@@ -12,6 +12,7 @@ use serde::Serialize;
 
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::text;
+use crate::catalog::programs;
 use crate::catalog::registry::{Entry, Registry, help_for_omitted};
 use crate::catalog::scenarios::{self, Scope};
 use crate::commands::console::Console;
@@ -83,6 +84,9 @@ pub(crate) fn run(args: &ListArgs, registry: &Registry<'_>, console: &Console) -
     let mut named = Vec::new();
     let mut paths = Vec::new();
     for name in &args.names {
+        if registry.is_built_in(name) {
+            programs::require(&format!("the system `{name}`"))?;
+        }
         match all.iter().find(|entry| entry.description.name == *name) {
             Some(entry) => named.push(*entry),
             None => paths.push(as_path(name, &all)?),
@@ -90,6 +94,10 @@ pub(crate) fn run(args: &ListArgs, registry: &Registry<'_>, console: &Console) -
     }
 
     let (mut scenarios, errors) = load(&paths, registry)?;
+    // Only the JSON has the packages of a scenario, which its system declares.
+    if args.json && programs::are_delegated() && scenarios.iter().any(|line| registry.is_built_in(&line.system)) {
+        programs::require("this list")?;
+    }
     if paths.is_empty() && !named.is_empty() {
         scenarios.retain(|line| args.names.contains(&line.system));
     }
@@ -166,6 +174,10 @@ impl Listing<'_> {
             let planted = description.planted.len();
             let row = format!("{:<column$}  {scenarios:>9}  {planted:>12}  {}", description.name, description.doc);
             text += &format!("{}\n", text::one_line(width, &row));
+        }
+        if programs::are_delegated() {
+            text +=
+                &format!("\nThese systems run programs, and are built on demand: {}.\n", programs::SYSTEMS.join(", "));
         }
         for (title, names) in [("faults", &self.faults), ("mutations", &self.mutations)] {
             text += &format!("\n{}\n", title.bold());

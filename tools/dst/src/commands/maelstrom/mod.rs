@@ -20,6 +20,7 @@ use self::script::{Host, Needs};
 use crate::base::exit::{BadInput, Exit};
 use crate::base::files;
 use crate::base::output::{self, Destination};
+use crate::catalog::programs;
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::Parallel;
@@ -232,7 +233,8 @@ impl Test {
         // Maelstrom takes a bare name as a file in the working directory, while a scenario searches PATH.
         let is_here = !self.bin.contains('/') && Path::new(&self.bin).is_file();
         let command = format!("{}{}", if is_here { "./" } else { "" }, self.bin);
-        let Needs { mut mounts, env } = Host::current().needs(&command);
+        let host = Host::current(programs::require("`dst maelstrom`")?);
+        let Needs { mut mounts, env } = host.needs(&command);
         mounts.extend(self.mount.iter().map(mount).collect::<Result<Vec<_>>>()?);
         let clients = match self.concurrency {
             Concurrency::Total(clients) => clients,

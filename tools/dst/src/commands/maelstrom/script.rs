@@ -10,6 +10,8 @@ use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use seedbed::ProgramsPlugin;
+
 /// Where the interpreters of a distribution have their libraries and settings.
 const LIBRARIES: [&str; 4] = ["/usr/lib", "/usr/share", "/usr/local/lib", "/var/lib/gems"];
 
@@ -20,6 +22,7 @@ const COMMANDS: [&str; 6] = ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "
 pub(super) struct Host {
     path: Vec<PathBuf>,
     java_home: Option<PathBuf>,
+    programs: &'static dyn ProgramsPlugin,
 }
 
 /// The keys `mounts` and `env` of a node.
@@ -30,9 +33,9 @@ pub(super) struct Needs {
 }
 
 impl Host {
-    pub(super) fn current() -> Host {
+    pub(super) fn current(programs: &'static dyn ProgramsPlugin) -> Host {
         let path = env::split_paths(&env::var_os("PATH").unwrap_or_default()).filter(|it| it.is_absolute()).collect();
-        Host { path, java_home: env::var_os("JAVA_HOME").and_then(|home| fs::canonicalize(home).ok()) }
+        Host { path, java_home: env::var_os("JAVA_HOME").and_then(|home| fs::canonicalize(home).ok()), programs }
     }
 
     /// Determines the needs of a node's command. A script needs its own project, and the installation of each command
@@ -51,7 +54,7 @@ impl Host {
 
         // For a symbolic link, the projects of both the link and its target are mounted.
         let targets = files.iter().filter_map(|file| file.canonicalize().ok());
-        let projects = targets.chain(files.clone()).flat_map(|file| project_of(&file));
+        let projects = targets.chain(files.clone()).flat_map(|file| project_of(&file, self.programs));
         let mounts = outermost(projects.chain(java_home.clone()).chain(LIBRARIES.map(PathBuf::from)).collect());
 
         let mut env = BTreeMap::new();
@@ -121,13 +124,13 @@ fn directory_of(command: &Path) -> Option<PathBuf> {
 }
 
 /// All that belongs to a file: its Git work tree, its installation, or else its own directory. Every node sees `/usr`.
-fn project_of(file: &Path) -> Vec<PathBuf> {
+fn project_of(file: &Path, programs: &dyn ProgramsPlugin) -> Vec<PathBuf> {
     let Some(directory) = file.parent().filter(|it| !is_standard(it) && !it.starts_with("/usr")) else {
         return Vec::new();
     };
     // The root directory is never chosen, because on a node it is the node's own disk.
     let work_tree = directory.ancestors().find(|it| it.join(".git").exists() && it.parent().is_some());
-    work_tree.map_or_else(|| seedbed::program::files_of(file), |tree| vec![tree.to_owned()])
+    work_tree.map_or_else(|| programs.files_of(file), |tree| vec![tree.to_owned()])
 }
 
 /// The paths that exist, and are not within another.
@@ -159,7 +162,8 @@ mod tests {
             symlink(root.join(target), root.join(link)).unwrap();
         }
         let path = ["venv/bin", "links", "other/bin", "/bin"].map(|entry| root.join(entry)).to_vec();
-        let needs = Host { path, java_home: Some(root.join("other")) }.needs(&format!("{name}/app/scripts/run"));
+        let needs = Host { path, java_home: Some(root.join("other")), programs: &seedbed_programs::Plugin }
+            .needs(&format!("{name}/app/scripts/run"));
         let mounts = needs.mounts.into_iter().filter(|mount| !LIBRARIES.contains(&mount.as_str()));
         let all: Vec<_> = mounts.chain(needs.env.iter().map(|(name, value)| format!("{name}={value}"))).collect();
         all.join(" ").replace(&format!("{name}/"), "").replace(&COMMANDS.join(":"), "...")

@@ -97,7 +97,8 @@ impl Breakpoint {
             return;
         }
         self.is_hit = true;
-        let stack = programs::running_thread().map_or_else(|| Stack::Task(Backtrace::new_unresolved()), Stack::Program);
+        let thread = programs::plugin().and_then(|plugin| plugin.running_thread());
+        let stack = thread.map_or_else(|| Stack::Task(Backtrace::new_unresolved()), Stack::Program);
         let is_program = matches!(stack, Stack::Program(_));
         if self.to_printer.send((self.title(record, &stack), stack)).is_ok() {
             let _ = self.printed.recv();
@@ -105,8 +106,10 @@ impl Breakpoint {
 
         if !is_program {
             let _ = signal_hook::low_level::raise(SIGTRAP);
-        } else if self.has_debugger {
-            programs::stop_debugger();
+        } else if self.has_debugger
+            && let Some(plugin) = programs::plugin()
+        {
+            plugin.stop_debugger();
         }
     }
 

@@ -14,9 +14,12 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::{Args, Command};
+use seedbed::ProgramsPlugin;
+use toolchains::test::variables::provide_variables;
 
 use crate::base::exit::{BadInput, Exit};
 use crate::base::output::{self, Destination};
+use crate::catalog::programs;
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::{self, Parallel};
@@ -109,7 +112,7 @@ pub(super) fn respell(args: &mut [OsString]) -> Result<()> {
 }
 
 impl TestArgs {
-    fn plan(&self, directory: &Path) -> Result<Plan> {
+    fn plan(&self, directory: &Path, programs: &'static dyn ProgramsPlugin) -> Result<Plan> {
         let given = Given {
             cargo_flag: self.cargo.first(),
             go_flag: self.go.first(),
@@ -119,12 +122,12 @@ impl TestArgs {
         let plan = match choice::choose(given, directory)? {
             Kind::Cargo => self.cargo.plan(self.selectors.iter().chain(&self.trailing), self.virtual_timeout)?,
             Kind::Go => self.go.plan(&self.selectors, self.virtual_timeout),
-            Kind::Command => self.plan_command()?,
+            Kind::Command => self.plan_command(programs)?,
         };
         Ok(if self.no_fail_fast { Plan { stop: Stop::Never, ..plan } } else { plan })
     }
 
-    fn plan_command(&self) -> Result<Plan> {
+    fn plan_command(&self, programs: &'static dyn ProgramsPlugin) -> Result<Plan> {
         if self.together {
             return Err(BadInput::error(
                 "`--together` has no effect on a command, which is a single test",
@@ -132,7 +135,7 @@ impl TestArgs {
             ));
         }
         Ok(Plan {
-            framework: Box::new(TestCommand { words: self.trailing.clone() }),
+            framework: Box::new(TestCommand { words: self.trailing.clone(), programs }),
             style: Box::new(LibtestStyle),
             time_limit: self.virtual_timeout.unwrap_or(DEFAULT_TIME_LIMIT),
             only_lists: false,
@@ -164,8 +167,9 @@ impl TestArgs {
 
 /// Runs the command.
 pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
+    let programs = programs::require("`dst test`")?;
     let directory = std::env::current_dir()?;
-    let plan = &args.plan(&directory)?;
+    let plan = &args.plan(&directory, programs)?;
     let junit = args.junit.as_deref().map(|file| Destination::check(file, output::Kind::Junit)).transpose()?;
     let batch = &args.runs.batch(workers, console);
     let trial = &Trial {
@@ -182,7 +186,7 @@ pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, w
     // The JUnit report is written even after an error, with the results up to that point.
     let mut all = Vec::new();
     let exit = args.settings(directory, plan.time_limit).and_then(|settings| {
-        builtin::provide_variables(settings.secret_env.clone());
+        provide_variables(settings.secret_env.clone());
         let (is_together, lasts, bundles) = (args.together, args.lasts, args.bundles.create()?);
         Execution { plan, settings: &settings, trial, console, is_together, lasts, bundles }.run(&mut all)
     });

@@ -16,6 +16,7 @@ use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
 use seedbed::Failure;
 use seedbed::host::Executables;
+use toolchains::test::variables::variables;
 use twox_hash::XxHash3_64;
 
 use super::Side;
@@ -27,7 +28,6 @@ use super::task::Task;
 use crate::base::build;
 use crate::base::observer::Observer;
 use crate::base::stop::Stop;
-use crate::catalog::programs;
 
 /// The hidden command by which this program starts its workers.
 pub(crate) const COMMAND: &str = "worker";
@@ -103,7 +103,7 @@ impl Launch {
         };
         let setup = |side| {
             let executables = Executables::provided();
-            let setup = Setup { memory, timeout, side, executables, variables: programs::variables() };
+            let setup = Setup { memory, timeout, side, executables, variables: variables() };
             frame(&Request::Setup(setup)).context("too many mounted files for one sweep")
         };
         let setups = [setup(Side::First)?, setup(Side::Measuring)?, setup(Side::Second)?, setup(Side::Alone)?];

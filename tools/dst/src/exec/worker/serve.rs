@@ -18,6 +18,7 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use seedbed::boundary::Profile;
 use seedbed::scenario::Draft;
 use seedbed::{Report, Scenario, Snapshots, Usage};
+use toolchains::test::variables::provide_variables;
 
 use super::in_process::InProcess;
 use super::limits::memory_in_use;
@@ -28,7 +29,6 @@ use super::task::Task;
 use super::watchdog::{self, Watchdog};
 use super::{RunResult, Runner, Side};
 use crate::base::exit::{BadInput, Exit};
-use crate::catalog::programs;
 use crate::catalog::registry::Registry;
 
 /// The factor by which the time limit is raised for a run that is recorded or frozen.
@@ -60,7 +60,7 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
     let snapshots = Arc::new(supervised_snapshots(&setup));
     let mut requests = read_requests(inbox, stream.try_clone()?, snapshots.clone()).into_iter().peekable();
     setup.executables.clone().provide();
-    programs::provide_variables(setup.variables.clone());
+    provide_variables(setup.variables.clone());
     // A run that dies is replayed from its seed: a core dump of each would only fill the disk.
     let (_, hard) = getrlimit(Resource::RLIMIT_CORE).context("cannot read the limit on core dumps")?;
     setrlimit(Resource::RLIMIT_CORE, 0, hard).context("cannot disable core dumps")?;

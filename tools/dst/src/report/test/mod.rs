@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus};
 use seedbed::system::Excuses;
+use toolchains::test::is_test_leak;
 
 use crate::base::exit::BadScenarios;
 use crate::base::text::{self, count};
@@ -119,7 +120,7 @@ fn describe(test: &Tried, failed: &Failed) -> String {
     }
 
     let explanation = failure.explanation.trim_start_matches("test-0: ");
-    let verb = if builtin::is_test_leak(&failure.kind) { "leaked" } else { "failed" };
+    let verb = if is_test_leak(&failure.kind) { "leaked" } else { "failed" };
     let bundle = failed.bundle.as_ref().map_or(String::new(), |bundle| format!("its bundle is {bundle}\n"));
     format!(
         "seed {}: {explanation}\n\n{notes}{} {verb}; to repeat this one:\n  {replay}\n{bundle}",

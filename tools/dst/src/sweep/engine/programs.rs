@@ -10,9 +10,9 @@ use std::path::PathBuf;
 use anyhow::Result;
 use seedbed::Report;
 use seedbed::host::Executables;
+use seedbed::host::image::{image_named, root_of_image};
 
 use crate::base::exit::BadInput;
-use crate::catalog::programs::{image_named, root_of_image};
 use crate::catalog::snapshot::Snapshot;
 use crate::exec::batch::Batch;
 use crate::exec::pool::shard::Shard;

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use anyhow::Result;
-use builtin::Runner;
 use seedbed::host::Executables;
-use seedbed::program::TestTarget;
+use toolchains::build::TestTarget;
+use toolchains::test::runner::Runner;
 
 use super::suite::{Framework, LeftOut, ListedTest, Settings, Suite};
 use crate::base::exit::BadInput;

@@ -8,8 +8,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use builtin::Runner;
-use seedbed::program::{Executable, files_of, interpreter_of, scratch_directory};
+use seedbed::ProgramsPlugin;
+use toolchains::build::scratch_directory;
+use toolchains::test::runner::Runner;
 
 use super::go::WRITABLE;
 use super::suite::{Framework, ListedTest, Settings, Suite};
@@ -22,6 +23,7 @@ const MAX_INTERPRETERS: usize = 5;
 /// A command with its arguments.
 pub(crate) struct TestCommand {
     pub words: Vec<String>,
+    pub programs: &'static dyn ProgramsPlugin,
 }
 
 impl Framework for TestCommand {
@@ -30,15 +32,16 @@ impl Framework for TestCommand {
         let path = settings.secret_env.get("PATH").or(settings.env.get("PATH"));
         let searched: Vec<PathBuf> = path.into_iter().flat_map(env::split_paths).collect();
         let program = find(&self.words[0], directory, &searched)?;
-        check_loadable(&program)?;
+        check_loadable(&program, self.programs)?;
         let name = self.words.iter().map(|word| text::quoted(word)).collect::<Vec<_>>().join(" ");
 
         // The command sees the directories in PATH, its own installation and that of its interpreter, and the project.
         let project = directory.ancestors().find(|it| it.join(".git").exists() || it.join("go.mod").exists());
-        let executed = std::iter::successors(Some(program.clone()), |file| interpreter(file, directory, &searched));
+        let interpreter_of = |file: &PathBuf| interpreter(&self.programs.interpreter_of(file), directory, &searched);
+        let executed = std::iter::successors(Some(program.clone()), interpreter_of);
         let executed = Vec::from_iter(executed.take(MAX_INTERPRETERS + 1));
         let linked = executed.iter().filter_map(|file| file.canonicalize().ok());
-        let installed = linked.chain(executed.clone()).flat_map(|file| files_of(&file));
+        let installed = linked.chain(executed.clone()).flat_map(|file| self.programs.files_of(&file));
         let candidates = searched.into_iter().chain(installed).chain(project.map(Path::to_owned));
         let own = candidates.filter(|it| {
             let is_below_root = it.is_absolute() && it.parent().is_some();
@@ -77,10 +80,9 @@ fn find(command: &str, directory: &Path, searched: &[PathBuf]) -> Result<PathBuf
     })
 }
 
-/// The file that interprets a script, if it exists. For `#!/usr/bin/env NAME`, that is the command which `env` finds.
-fn interpreter(script: &Path, directory: &Path, searched: &[PathBuf]) -> Option<PathBuf> {
-    let line = interpreter_of(script);
-    let command = match &line[..] {
+/// The file that a `#!` line names, if it exists. For `#!/usr/bin/env NAME`, that is the command which `env` finds.
+fn interpreter(line: &[String], directory: &Path, searched: &[PathBuf]) -> Option<PathBuf> {
+    let command = match line {
         [env, words] if env.ends_with("/env") => {
             words.split_whitespace().find(|word| !word.starts_with('-') && !word.contains('='))?
         }
@@ -91,10 +93,10 @@ fn interpreter(script: &Path, directory: &Path, searched: &[PathBuf]) -> Option<
 
 /// Fails if a binary cannot run in the simulator. Without this check, the shell that starts the binary would
 /// mistake it for a script.
-fn check_loadable(program: &Path) -> Result<()> {
+fn check_loadable(program: &Path, programs: &dyn ProgramsPlugin) -> Result<()> {
     let mut magic = [0; 4];
     if File::open(program).and_then(|mut file| file.read_exact(&mut magic)).is_ok() && magic == *b"\x7fELF" {
-        let executable = Executable::installed(program).named(&program.to_string_lossy());
+        let executable = programs.executable(program);
         executable.prepare().map_err(|error| BadInput::error("the command cannot be simulated", error.to_string()))?;
     }
     Ok(())

@@ -3,6 +3,7 @@
 
 use seedbed::system::{Excuse, Excuses};
 use seedbed::{Failure, FailureKind, Outcome, Report};
+use toolchains::test::{is_test_leak, is_test_timeout};
 
 use super::suite::PATIENCE;
 use crate::exec::worker::death;
@@ -102,7 +103,7 @@ impl Findings {
         }
         match &report.failure {
             None => {}
-            Some(failure) if builtin::is_test_leak(&failure.kind) => self.leaked.push(report),
+            Some(failure) if is_test_leak(&failure.kind) => self.leaked.push(report),
             Some(failure) if failure.kind.is_vacuous() => self.skipped += 1,
             Some(failure) if report.outcome == Outcome::Unknown => {
                 let reason = failure.explanation.replace('\n', "\n    ");
@@ -148,7 +149,7 @@ pub(super) fn has_bug(report: &Report, identity: &str) -> bool {
 
 /// Whether the test itself has passed, even if it has leaked goroutines.
 pub(super) fn has_passed(report: &Report) -> bool {
-    report.failure.as_ref().is_none_or(|failure| builtin::is_test_leak(&failure.kind))
+    report.failure.as_ref().is_none_or(|failure| is_test_leak(&failure.kind))
 }
 
 /// Whether the test itself has failed.
@@ -169,5 +170,5 @@ pub(super) fn is_presumed_deadlock(report: &Report) -> bool {
 
 /// Whether a run has failed because it reached a limit of virtual time.
 fn is_timeout(kind: &FailureKind) -> bool {
-    kind.is_livelock() || kind.is_liveness() || builtin::is_test_timeout(kind)
+    kind.is_livelock() || kind.is_liveness() || is_test_timeout(kind)
 }

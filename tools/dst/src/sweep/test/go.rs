@@ -5,8 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
-use builtin::Runner;
-use seedbed::program::{ExecutableError, GoCommand, GoPackage, scratch_directory};
+use seedbed::host::ExecutableError;
+use toolchains::build::{GoCommand, GoPackage, scratch_directory};
+use toolchains::test::runner::Runner;
 
 use super::go_pattern::Pattern;
 use super::suite::{Framework, ListedTest, Settings, Suite};

@@ -7,10 +7,11 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use builtin::Runner;
 use seedbed::scenario::{ScenarioFile, WorkloadEntry};
 use seedbed::{Phase, Scenario, Time};
 use toml::{Table, toml};
+use toolchains::test::name_of_tests;
+use toolchains::test::runner::Runner;
 
 use crate::base::exit::BadScenarios;
 use crate::base::output::Kind;
@@ -87,7 +88,7 @@ pub(crate) struct Suite {
     pub env: BTreeMap<String, String>,
     /// Further directories of the host that the tests see.
     pub overlays: Vec<PathBuf>,
-    /// The [helpers](seedbed::program::GoPackage::helpers) of Go tests.
+    /// The [helpers](toolchains::build::GoPackage::helpers) of Go tests.
     pub helpers: Vec<PathBuf>,
     /// The directory for the scenarios of failed tests.
     pub scenarios: PathBuf,
@@ -143,7 +144,7 @@ impl<'a> Case<'a> {
 
     /// Its name in reports.
     pub(crate) fn name(&self) -> String {
-        builtin::name_of_tests(self.tests)
+        name_of_tests(self.tests)
     }
 
     /// The names of the variables whose values a scenario takes from the environment.
@@ -203,7 +204,8 @@ impl<'a> Case<'a> {
             network.extend(toml! { delay_loopback = { chance = 0.5 } });
         }
         let (system, run) = (self.system_table()?, self.run_table());
-        let start = || WorkloadEntry { name: builtin::START_OF_TEST.into(), phase: Phase::Setup, ..Default::default() };
+        let start =
+            || WorkloadEntry { name: toolchains::test::START.into(), phase: Phase::Setup, ..Default::default() };
         let workloads = Vec::from_iter(self.shares_start.then(start));
         let file = ScenarioFile { system, run, network, disk, workloads, ..ScenarioFile::default() };
         Ok(file.to_scenario(&self.path().display().to_string()).map_err(BadScenarios::from)?)

@@ -16,10 +16,11 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use builtin::{OutputPart, OutputParts, Runner};
 use seedbed::system::{Excuse, Excuses};
 use seedbed::trace::{Kind, Payload, Record, Recorder};
 use seedbed::{Failure, FailureKind, Outcome, ProcessEnd, ProgramFailure, Report, RunOptions};
+use toolchains::test::output::{OutputPart, OutputParts};
+use toolchains::test::runner::Runner;
 
 use super::blame::{Failed, save};
 use super::findings::{Findings, WORK_OF_START, failure_of, has_failed, is_presumed_deadlock};

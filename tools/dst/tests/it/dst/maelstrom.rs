@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use seedbed::program::Executable;
+use seedbed_programs::program::Executable;
 use seedbed_tools::Exit;
 use serde_json::{Value, json};
 use tempfile::TempDir;

@@ -119,6 +119,16 @@ pub(crate) fn dst(line: &str) -> Ended {
 fn dst_of(systems: &[Box<dyn DynSystem>], line: &str) -> Ended {
     let (out, err) = (Buffer::default(), Buffer::default());
     let args = std::iter::once("dst").chain(line.split_whitespace());
-    let exit = seedbed_tools::run_from(args, systems, &Console::new(out.clone(), err.clone()));
+    let exit = run_from(args, systems, &Console::new(out.clone(), err.clone()));
     Ended { exit, out: out.text(), err: err.text() }
+}
+
+/// Runs a command in this process, with programs.
+fn run_from(
+    args: impl IntoIterator<Item: Into<std::ffi::OsString>>,
+    systems: &[Box<dyn seedbed::DynSystem>],
+    console: &Console,
+) -> Exit {
+    seedbed_tools::plug_in(&seedbed_programs::Plugin);
+    seedbed_tools::run_from(args, systems, console)
 }

@@ -135,7 +135,7 @@ fn a_closed_pipe_does_not_change_the_verdict_but_a_full_disk_does() {
     ] {
         let run = |kind| {
             let console = Console::new(Fails(kind), io::sink());
-            seedbed_tools::run_from(std::iter::once("dst").chain(line.split_whitespace()), &system::all(), &console)
+            super::run_from(std::iter::once("dst").chain(line.split_whitespace()), &system::all(), &console)
         };
         assert_eq!(run(io::ErrorKind::BrokenPipe), exit, "{line}");
         assert_eq!(run(io::ErrorKind::StorageFull), Exit::HarnessFailed, "{line}");

@@ -8,7 +8,7 @@ use super::{Buffer, dst, system};
 fn screen(line: &str, columns: usize) -> String {
     let screen = Buffer::default();
     let console = Console::new(screen.clone(), screen.clone()).with_columns(columns);
-    seedbed_tools::run_from(std::iter::once("dst").chain(line.split_whitespace()), &system::all(), &console);
+    super::run_from(std::iter::once("dst").chain(line.split_whitespace()), &system::all(), &console);
     screen.text()
 }
 

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
-use seedbed::program::Executable;
+use seedbed_programs::program::Executable;
 
 use super::{dst, launch, program, scenarios, sweep, with_enough_time};
 

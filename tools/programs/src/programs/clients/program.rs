@@ -8,10 +8,10 @@ use std::rc::Rc;
 use check::jepsen::Value;
 use schemars::JsonSchema;
 use seedbed::history::{self, Call};
-use seedbed::program::Child;
 use seedbed::system::{Excuse, ObligationKind, note_attempts, note_effects, note_excuse, refuse};
 use seedbed::trace::OutputStream;
 use seedbed::{Client, node};
+use seedbed_linux::program::Child;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::history::{Answer, Printed};

@@ -7,14 +7,15 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed::history::{self, Op};
-use seedbed::program::Child;
 use seedbed::scenario::Diagnostic;
 use seedbed::system::{
     Excuse, ObligationKind, extend_quiet, fault_free_since, note_attempts, note_effects, note_excuse, quiet_time_left,
     refuse, setup_time_left, time_out_setup,
 };
 use seedbed::{Client, NoArgs, fs, rand, time};
+use seedbed_linux::program::Child;
 use serde::Serialize;
+use toolchains::test::suite::TEST;
 
 use super::junit::{self, Test};
 use super::read_all::within_quiet;
@@ -25,9 +26,6 @@ use crate::programs::config::params::Params;
 use crate::programs::config::suite::Suite;
 use crate::programs::setup;
 use crate::violations::report_violation_at;
-
-/// What precedes the name of a test in its signature.
-pub(crate) const TEST: &str = "test:";
 
 /// How many lines of output explain a suite that has no proper result.
 const LAST_LINES: usize = 8;

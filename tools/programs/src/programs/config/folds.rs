@@ -7,9 +7,9 @@ use schemars::JsonSchema;
 use seedbed::check::Violation;
 use seedbed::event::{Crashed, Moment, On};
 use seedbed::metric::Watch;
-use seedbed::program::MainProcessKilled;
 use seedbed::scenario::Diagnostic;
 use seedbed::{NodeId, Stamp};
+use seedbed_linux::program::MainProcessKilled;
 use serde::{Deserialize, Serialize};
 use toml::{Table, Value};
 

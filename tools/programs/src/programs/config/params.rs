@@ -4,10 +4,10 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 
 use schemars::JsonSchema;
-use seedbed::program::Program;
 use seedbed::scenario::Diagnostic;
 use seedbed::system::{refuse, setup_time_left};
 use seedbed::{NodeId, node, rand};
+use seedbed_linux::program::Program;
 use serde::{Deserialize, Serialize};
 
 use super::connect::Connect;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use check::jepsen::Model;
 use schemars::JsonSchema;
-use seedbed::program::Executable;
 use seedbed::scenario::Diagnostic;
+use seedbed_linux::program::Executable;
 use serde::{Deserialize, Serialize};
 
 use super::connect::Connect;

@@ -4,9 +4,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use seedbed::history::{note_request, note_unmatched_reply};
-use seedbed::program::Program;
 use seedbed::system::{ObligationKind, note_attempts, note_effects, quiet_time_left};
 use seedbed::{rand, time};
+use seedbed_linux::program::Program;
 use serde_json::Value;
 
 use super::{Address, Link, Session, silence};

@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use seedbed::host::Executables;
-use seedbed::program::{DiskImage, Program};
 use seedbed::scenario::Diagnostic;
 use seedbed::{Date, Simulation, Time, time};
+use seedbed_linux::program::{DiskImage, Program};
 
 use super::disk;
 use crate::programs::base::template::{Node, Values};

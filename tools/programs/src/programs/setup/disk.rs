@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use seedbed::fs;
-use seedbed::program::Program;
+use seedbed_linux::program::Program;
 
 use crate::programs::config::files::Contents;
 use crate::programs::wire::{SHELL, execute};

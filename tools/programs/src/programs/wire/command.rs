@@ -6,9 +6,9 @@ use std::slice;
 use std::time::Duration;
 
 use schemars::JsonSchema;
-use seedbed::program::Program;
 use seedbed::scenario::Diagnostic;
 use seedbed::time;
+use seedbed_linux::program::Program;
 use serde::{Deserialize, Serialize};
 
 use super::{Problem, Unmatched, quoted};

@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::{Rc, Weak};
 
 use seedbed::history::note_reply;
-use seedbed::program::{Child, Program};
 use seedbed::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use seedbed::trace::OutputStream;
 use seedbed::{NodeId, node, select, task};
+use seedbed_linux::program::{Child, Program};
 use serde::Deserialize;
 
 use super::program::{CLOSE, Call, Kind, Message, bad_line};

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use seedbed::fault::Fault;
 use seedbed::fs::{self, CrashImage, DiskConfig, DiskPatch, FileSystem, Loss};
-use seedbed::program::Program;
 use seedbed::{Capacity, NodeId, Simulation, time};
+use seedbed_linux::program::Program;
 
 use super::calls::runs;
 use crate::programs::subject;

@@ -7,10 +7,10 @@
 use std::collections::BTreeSet;
 
 use seedbed::trace::{Kind, Payload, Record};
+use toolchains::test::output::{OutputPart, OutputParts};
 
 use super::facts::Facts;
 use super::groups::{Group, group_by, interleave, shape, singletons};
-use crate::catalog::programs;
 use crate::report::explain::output;
 
 /// The most lines of one node, or near one event.
@@ -18,12 +18,12 @@ const MAX_LINES: usize = 4;
 
 /// The lines that a test has printed itself, the latest first.
 pub(super) fn of_test(facts: &Facts<'_>) -> Vec<Group> {
-    let mut is_own = programs::own_lines_of_test();
+    let mut parts = OutputParts::default();
     let mut own = Vec::new();
-    // `is_own` has state, and must see the lines in the order in which they were printed.
+    // `parts` has state, and must see the lines in the order in which they were printed.
     for (event, record) in facts.past().rev() {
         let Some(line) = line(record) else { continue };
-        if is_own(line) && !line.trim().is_empty() {
+        if parts.of(line) == OutputPart::Own && !line.trim().is_empty() {
             own.push(event);
         }
     }

@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedbed::trace::Kind;
+use toolchains::test::suite::is_suite_failure;
 
 use super::application::Application;
 use super::facts::Facts;
 use super::groups::Group;
 use super::{deliveries, faults, logs, operations, steps, subjects, threads};
-use crate::catalog::programs;
 
 /// Leaves room for the title, the explanation, the headline and the footer within 60 lines.
 const MAX_SENTENCES: usize = 38;
@@ -80,7 +80,7 @@ impl Selection<'_, '_> {
         // Lost data and exits may matter much later, unlike a failed lookup.
         self.add(2, faults::consequences(facts).into_iter().filter(|it| facts.run.records[it[0]].kind != Kind::Fault));
         self.add(2, threads::preemptions(facts));
-        if !programs::is_suite_failure(&facts.failure.kind) {
+        if !is_suite_failure(&facts.failure.kind) {
             self.add(6, logs::last(facts));
         }
         for interaction in suspects.iter().skip(1) {

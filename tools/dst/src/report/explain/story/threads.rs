@@ -2,11 +2,11 @@
 //! goroutines at the failure.
 
 use seedbed::trace::{Goroutines, Payload, Preemption, Record};
+use toolchains::test::is_test_failure;
 
 use super::facts::Facts;
 use super::groups::{Group, singletons};
 use crate::base::text::{self, count};
-use crate::catalog::programs;
 use crate::exec::recording::Recording;
 
 /// If a run has at most this many preemptions at sites, as a shrunk run does, the story includes all of them.
@@ -30,7 +30,7 @@ pub(super) fn preemptions(facts: &Facts<'_>) -> Vec<Group> {
     // A Go test goes on after its first failure, but nothing that follows can have caused that.
     let goroutines = last_goroutines(run, facts.at);
     let end = match goroutines.first() {
-        Some((event, _)) if programs::is_test_failure(&facts.failure.kind) => *event,
+        Some((event, _)) if is_test_failure(&facts.failure.kind) => *event,
         _ => facts.at,
     };
     let records = &run.records[..end];

@@ -1,0 +1,36 @@
+//! How a container image appears among the [`Executables`](super::Executables).
+//!
+//! Its path is that of a plain root directory, or that of its configuration in the cache of unpacked images. The
+//! configuration is named `sha256-DIGEST.json`, and the files lie beside it.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+/// The start of an image's name among the executables. It keeps the image `nginx` apart from the command `nginx`.
+pub const PREFIX: &str = "image ";
+
+/// The name of the directory with the files of an unpacked image.
+pub const ROOT: &str = "rootfs";
+
+/// Returns the digest of an image, given its path among the executables. A plain root directory has none.
+pub fn digest_of(path: &Path) -> Option<String> {
+    let name = path.file_name()?.to_str()?;
+    let digest = name.strip_prefix("sha256-")?.strip_suffix(".json")?;
+    Some(format!("sha256:{digest}"))
+}
+
+/// Returns an image as its scenario names it, given its name among the executables. Any other name gives `None`.
+pub fn image_named(name: &str) -> Option<&str> {
+    name.strip_prefix(PREFIX)
+}
+
+/// Returns the root directory of an image, given its path among the executables.
+pub fn root_of_image(path: &Path) -> PathBuf {
+    if digest_of(path).is_some() { path.with_file_name(ROOT) } else { path.to_owned() }
+}
+
+/// Returns the digest of each image among these names and paths of executables. It is the digest of the configuration,
+/// which covers the layers and does not depend on their compression. The specification calls it the *ImageID*.
+pub fn image_digests<'a>(executables: impl Iterator<Item = (&'a String, &'a PathBuf)>) -> BTreeMap<String, String> {
+    executables.filter_map(|(name, path)| Some((image_named(name)?.to_owned(), digest_of(path)?))).collect()
+}

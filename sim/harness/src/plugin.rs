@@ -1,0 +1,48 @@
+//! The interface through which the commands reach the crate that runs programs.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use seedbed_core::programs::{CodeMap, DynExecutable, RunningThread};
+
+use crate::scenario::{Draft, Plan};
+use crate::system::DynSystem;
+
+/// What `seedbed-programs` adds to the commands of `seedbed-tools`. Neither crate depends on the other, so a `dst` for
+/// native systems is built without the loader and the model of Linux.
+///
+/// The only implementation is `seedbed_programs::Plugin`. The methods may change in any release.
+pub trait ProgramsPlugin: Sync {
+    /// Returns the built-in systems as an empty scenario would declare them: with settings, but without executables.
+    fn systems(&self) -> Vec<Box<dyn DynSystem>>;
+
+    /// Returns the system that a scenario declares, with its roles, executables and events, or `None` if the system is
+    /// not built in. The file is not validated.
+    fn system_of(&self, draft: &Draft) -> Option<Box<dyn DynSystem>>;
+
+    /// Returns whether the workload of a run is the test suite of an application.
+    fn has_suite(&self, plan: &Plan) -> bool;
+
+    /// Returns the executable at a path of the host. Its name is that path.
+    fn executable(&self, path: &Path) -> Arc<dyn DynExecutable>;
+
+    /// Returns the files and directories of the host that belong to the executable at an absolute path.
+    fn files_of(&self, executable: &Path) -> Vec<PathBuf>;
+
+    /// Returns the words of the `#!` line of a script, and nothing for any other file.
+    fn interpreter_of(&self, script: &Path) -> Vec<String>;
+
+    /// Reads the symbols and the line tables of an executable.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the file cannot be read.
+    fn code_map(&self, executable: &Path) -> io::Result<CodeMap>;
+
+    /// Returns the thread whose system call is being simulated, if there is one.
+    fn running_thread(&self) -> Option<RunningThread>;
+
+    /// Makes an attached debugger stop in that thread.
+    fn stop_debugger(&self);
+}

@@ -1,0 +1,12 @@
+//! Builds executables and tests on the host. Call these functions outside a run.
+
+mod cargo;
+mod go;
+mod go_helpers;
+mod test_target;
+mod tool;
+
+pub use cargo::build_binary;
+pub use go::{GoCommand, GoPackage, scratch_directory};
+use seedbed_core::programs::ExecutableError;
+pub use test_target::TestTarget;

@@ -1,0 +1,46 @@
+//! Test executables: how their output is read, and how a run reports that a test has failed.
+
+pub mod output;
+pub mod runner;
+pub mod suite;
+pub mod variables;
+
+use seedbed_core::base::FailureKind;
+
+/// The name of the system whose scenarios `dst test` writes, and of its oracle.
+pub const NAME: &str = "test";
+
+/// The workload with which seeds share the start of a test, in the setup phase.
+pub const START: &str = "start";
+
+/// The last part of the signature `test:failed`.
+pub const FAILED: &str = "failed";
+/// The last part of the signature `test:panic`.
+pub const PANICKED: &str = "panic";
+/// The last part of the signature `test:timeout`.
+pub const TIMED_OUT: &str = "timeout";
+/// The last part of the signature `test:leak`.
+pub const LEAKED: &str = "leak";
+
+/// Whether the runner of a test has reported an ordinary failure, as opposed to a panic or a timeout.
+pub fn is_test_failure(kind: &FailureKind) -> bool {
+    matches!(kind, FailureKind::Violation { oracle, about } if oracle == NAME && about == FAILED)
+}
+
+/// Whether the runner of a test has ended it at its own time limit.
+pub fn is_test_timeout(kind: &FailureKind) -> bool {
+    matches!(kind, FailureKind::Violation { oracle, about } if oracle == NAME && about == TIMED_OUT)
+}
+
+/// Whether a test has passed, but has left goroutines blocked.
+pub fn is_test_leak(kind: &FailureKind) -> bool {
+    matches!(kind, FailureKind::Violation { oracle, about } if oracle == NAME && about == LEAKED)
+}
+
+/// Returns the name under which reports show the tests of one run.
+pub fn name_of_tests(tests: &[String]) -> String {
+    match tests {
+        [test] => test.clone(),
+        tests => format!("{} tests together", tests.len()),
+    }
+}

@@ -1,0 +1,83 @@
+//! This crate, as the commands know it.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use seedbed::host::{CodeMap, DynExecutable, RunningThread};
+use seedbed::scenario::{Draft, Plan};
+use seedbed::{DynSystem, ProgramsPlugin, System};
+use seedbed_linux::program::{self, Executable};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use crate::{maelstrom, programs, test};
+
+/// Creates a system from the text of its scenario.
+type Read = fn(&str) -> Box<dyn DynSystem>;
+
+const SYSTEMS: &[(&str, Read)] = &[
+    (programs::NAME, read::<programs::Programs>),
+    (maelstrom::NAME, read::<maelstrom::Maelstrom>),
+    (toolchains::test::NAME, read::<test::Test>),
+];
+
+/// The argument for `seedbed_tools::plug_in`, which lets a `dst` run programs.
+#[derive(Clone, Copy, Debug)]
+pub struct Plugin;
+
+impl ProgramsPlugin for Plugin {
+    fn systems(&self) -> Vec<Box<dyn DynSystem>> {
+        SYSTEMS.iter().map(|(_, read)| read("")).collect()
+    }
+
+    fn system_of(&self, draft: &Draft) -> Option<Box<dyn DynSystem>> {
+        let (name, _) = draft.system()?;
+        let (_, read) = SYSTEMS.iter().find(|(known, _)| *known == name)?;
+        Some(read(draft.source().text()))
+    }
+
+    fn has_suite(&self, plan: &Plan) -> bool {
+        let roles = plan.system_params().get("roles");
+        roles.and_then(|roles| roles.get("client")?.get("tests")).is_some()
+    }
+
+    fn executable(&self, path: &Path) -> Arc<dyn DynExecutable> {
+        Arc::new(Executable::installed(path).named(&path.to_string_lossy()))
+    }
+
+    fn files_of(&self, executable: &Path) -> Vec<PathBuf> {
+        program::files_of(executable)
+    }
+
+    fn interpreter_of(&self, script: &Path) -> Vec<String> {
+        program::interpreter_of(script)
+    }
+
+    fn code_map(&self, executable: &Path) -> io::Result<CodeMap> {
+        program::code_map(executable)
+    }
+
+    fn running_thread(&self) -> Option<RunningThread> {
+        program::running_thread()
+    }
+
+    fn stop_debugger(&self) {
+        program::stop_debugger();
+    }
+}
+
+/// Creates the system `S` from the table `[system]` of a scenario.
+///
+/// `S` holds only the keys that are the same for all seeds. If they cannot be read, the result is the default system,
+/// because invalid values are reported later, when the parameters are read.
+fn read<S: System + Default + DeserializeOwned>(text: &str) -> Box<dyn DynSystem> {
+    #[derive(Deserialize)]
+    struct File<S> {
+        system: S,
+    }
+    match toml::from_str::<File<S>>(text) {
+        Ok(file) => Box::new(file.system),
+        Err(_) => Box::new(S::default()),
+    }
+}
