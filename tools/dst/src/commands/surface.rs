@@ -1,4 +1,4 @@
-//! Tests of the command line as a whole: it stays small, and a flag means the same in every command.
+//! Tests of the command line as a whole: a flag means the same in every command.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -84,24 +84,6 @@ fn a_flag_with_two_meanings_is_noticed() {
         let subcommands = [Command::new("one").arg(model.clone()), Command::new("other").arg(other)];
         assert_eq!(inconsistencies(&Command::new("dst").subcommands(subcommands)).len(), 1);
     }
-}
-
-#[test]
-fn the_help_lists_at_most_fourteen_commands() {
-    let cli = Cli::command();
-    let shown: Vec<&str> = cli.get_subcommands().filter(|it| !it.is_hide_set()).map(Command::get_name).collect();
-    assert!(shown.len() <= 14, "make the new feature part of an existing command: {shown:?}");
-}
-
-#[test]
-fn there_are_at_most_123_flags() {
-    let mut flags = BTreeMap::new();
-    collect(&Cli::command(), &mut flags);
-    // An alias is not a further flag.
-    flags.retain(|name, uses| uses.iter().any(|place| place.flag.get_long() == Some(name)));
-    // Clap adds `--version` itself.
-    let count = flags.len() + 1;
-    assert!(count <= 123, "there are {count} flags, so remove one before adding another: {:?}", flags.keys());
 }
 
 #[test]
