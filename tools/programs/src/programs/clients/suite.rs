@@ -118,7 +118,7 @@ async fn execute(params: &Rc<Params>, args: &[String]) -> Result<Vec<Test>, Inco
     note_attempts(ObligationKind::ClientProgram, CLIENT, 1);
 
     // The runner reports the panics and crashes of its tests itself.
-    let mut child = params.program().args(args).terminal(false).allow_crashes().spawn();
+    let mut child = params.program().args(args).allow_crashes().spawn();
     let last_lines = Rc::new(RefCell::new(VecDeque::new()));
     let (lines, shared) = (last_lines.clone(), params.clone());
     child.close_stdin();

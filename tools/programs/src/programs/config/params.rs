@@ -268,7 +268,9 @@ impl Params {
             None => Image::new(role.image.as_ref().expect("the role has a program")).open().program(args.collect()),
         };
 
-        let mut program = self.equip(program.terminal(true), this);
+        // On a terminal, test runners redraw their progress all the time.
+        let has_terminal = role.terminal.unwrap_or(role.tests.is_none());
+        let mut program = self.equip(program.terminal(has_terminal), this);
         for (cause, text) in &role.exit_causes {
             program = program.exit_cause(cause, text);
         }

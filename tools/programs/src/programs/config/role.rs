@@ -84,6 +84,9 @@ pub(crate) struct Role {
     /// exit with one of the `exit_causes` still fails the run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restart_on_exit: bool,
+    /// Whether standard output is a terminal, on which most programs flush each line, or else a pipe. The default is
+    /// true, except for a test suite.
+    pub terminal: Option<bool>,
     /// The executables of other releases of the server, by name, each in the form of a `command`. The key `version`
     /// selects one of them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -273,6 +276,9 @@ impl Role {
             && let Some(key) = self.key_of_programs()
         {
             return Some((key, "it needs `command` or `bin`"));
+        }
+        if self.terminal.is_some() && is_client && !has_program {
+            return Some(("terminal", "it needs `command` or `bin`"));
         }
         if self.history.is_some() && !has_program && !has_operations {
             return Some(("history", "it needs `operations` or a program"));

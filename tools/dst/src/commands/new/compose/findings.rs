@@ -18,7 +18,7 @@ const LEFT_OUT: [(&[&str], &str); 11] = [
         "limits are not applied",
     ),
     (&["cap_", "read_only", "security_opt", "sysctls"], "all nodes have the same kernel settings and privileges"),
-    (&["init", "stdin_open", "tty"], "a program has an init process, a terminal for its output, and no input"),
+    (&["init", "stdin_open"], "a program has an init process, and no input"),
     (&["stop_"], "each fault has its own signal and its own grace period"),
     (&["dns", "domainname", "extra_hosts"], "only the names of nodes, roles and aliases resolve"),
     (&["healthcheck.retries"], "a health check is repeated until `setup_timeout`"),

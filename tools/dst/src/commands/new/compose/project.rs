@@ -50,6 +50,7 @@ pub(super) struct Service {
     pub links: Vec<String>,
     pub ports: Vec<Port>,
     pub restart: Option<String>,
+    pub tty: bool,
     pub scale: Option<u32>,
     pub deploy: Deploy,
     pub profiles: Vec<String>,

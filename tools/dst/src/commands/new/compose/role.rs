@@ -33,6 +33,7 @@ impl Converter<'_> {
         set(&mut role, "depends_on", Some(depends_on));
         set(&mut role, "ready", self.ready());
         set(&mut role, "restart_on_exit", self.restarts().then_some(true));
+        set(&mut role, "terminal", Some(self.service.tty));
         role
     }
 
@@ -55,6 +56,7 @@ impl Converter<'_> {
             }
         }
         let report = report.display().to_string();
+        set(&mut role, "terminal", self.service.tty.then_some(true));
         role.extend(toml! { tests.report = report });
         role
     }
