@@ -78,8 +78,8 @@ term {index} begins
 """
 [system.events]
 term = { line = 'term (?<term>\d+)' }
-hello = { line = '"says": "hello", "to": "(?<whom>[^"]+)' }
-bye = { line = '"says": "bye"', optional = true }
+hello = { json.log.says = "hello", fields.whom = "log.to" }
+bye = { json = { "log.says" = "bye" }, optional = true }
 [[fault]]
 at = "10ms"
 do = { crash_restart = "server-2" }
@@ -91,6 +91,7 @@ do = { kill = "self" }
 kill = 1
 "program.term" = { min = 5, max = 5 }
 "program.hello" = { min = 4, max = 4 }
+"program.bye" = { max = 0 }
 "#;
     let scenario = format!("{CACHE}{server}{REDIS}");
     on(&scenario, "check --deny-warnings FILE").expect(Exit::Passed);
@@ -106,6 +107,18 @@ fn standard_output_is_a_terminal_unless_the_role_asks_for_a_pipe() {
     for (key, expected) in [("", "to a terminal"), ("terminal = false", "to a pipe")] {
         let log = on(&format!("{client}{key}"), "replay FILE 1 --kind log").expect(Exit::Passed).out;
         assert!(log.lines().any(|line| line.ends_with(expected)), "{log}");
+    }
+}
+
+#[test]
+fn an_event_needs_a_pattern_and_one_source_for_each_field() {
+    for (event, error) in [
+        ("optional = true", "expected `line` or `json`"),
+        ("line = 'a', fields.id = 'id'", "`fields` needs `json`"),
+        ("line = '(?<id>.)', json = {}, fields.id = 'id'", "both `line` and `fields` define the field `id`"),
+    ] {
+        let scenario = printing_servers("", &format!("wrong = {{ {event} }}"));
+        assert_has(&on(&scenario, "check FILE").expect(Exit::BadInput).out, &[error]);
     }
 }
 

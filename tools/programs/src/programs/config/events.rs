@@ -6,6 +6,7 @@ use regex_lite::Regex;
 use schemars::JsonSchema;
 use seedbed::scenario::Diagnostic;
 use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value as Json;
 use toml::{Table, Value};
 
 use crate::programs::base::search;
@@ -37,12 +38,17 @@ impl From<Pattern> for String {
     }
 }
 
-/// An event that occurs whenever a program prints a matching line.
+/// An event that occurs whenever a program prints a matching line. If both `line` and `json` are set, both must match.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Event {
     /// A regular expression that is searched for in each line. Its named groups become fields of the event.
-    line: Pattern,
+    line: Option<Pattern>,
+    /// Matches a line that is a JSON object with these values. Dots in a key refer to nested objects.
+    json: Option<BTreeMap<String, Json>>,
+    /// Further fields of the event. Each entry maps the name of a field to a key of the JSON object.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    fields: BTreeMap<String, String>,
     /// Whether a run may pass even if this event never occurs.
     #[serde(default)]
     pub optional: bool,
@@ -66,27 +72,74 @@ pub(crate) enum Meaning {
 
 impl Event {
     fn groups(&self) -> impl Iterator<Item = &str> {
-        self.line.0.capture_names().flatten()
+        self.line.iter().flat_map(|pattern| pattern.0.capture_names().flatten())
     }
 
     pub(crate) fn field_names(&self) -> Vec<String> {
-        self.groups().map(str::to_owned).collect()
+        self.groups().map(str::to_owned).chain(self.fields.keys().cloned()).collect()
+    }
+
+    /// Checks that the keys describe a line, and that each field has one source.
+    pub(crate) fn validate(&self) -> Result<(), Diagnostic> {
+        if self.json.is_none() && !self.fields.is_empty() {
+            return Err(Diagnostic::error("`fields` needs `json`").help("`json = {}` matches any JSON object"));
+        }
+        if self.json.is_none() && self.line.is_none() {
+            let help = "set `line` to a regular expression, or `json` to a table of values";
+            return Err(Diagnostic::error("expected `line` or `json`, found neither").help(help));
+        }
+        if let Some(name) = self.groups().find(|name| self.fields.contains_key(*name)) {
+            let title = format!("both `line` and `fields` define the field `{name}`");
+            return Err(Diagnostic::error(title).help("rename one of them"));
+        }
+        Ok(())
     }
 
     /// Returns the fields of the event, or `None` if the line does not match.
     fn read(&self, line: &str) -> Option<Table> {
-        let captures = search::captures(&self.line.0, line)?;
         let mut fields = Table::new();
-        for name in self.groups() {
-            let Some(group) = captures.name(name) else { continue };
-            let value = match group.as_str().parse() {
-                Ok(number) => Value::Integer(number),
-                Err(_) => group.as_str().into(),
-            };
-            fields.insert(name.to_owned(), value);
+        if let Some(pattern) = &self.line {
+            let captures = search::captures(&pattern.0, line)?;
+            for name in self.groups() {
+                let Some(group) = captures.name(name) else { continue };
+                let value = match group.as_str().parse() {
+                    Ok(number) => Value::Integer(number),
+                    Err(_) => group.as_str().into(),
+                };
+                fields.insert(name.to_owned(), value);
+            }
+        }
+
+        if let Some(wanted) = &self.json {
+            let object = serde_json::from_str(line).ok().filter(Json::is_object)?;
+            if wanted.iter().any(|(key, value)| !has(&object, key, value)) {
+                return None;
+            }
+            for (name, key) in &self.fields {
+                let Some(value) = look_up(&object, key).filter(|value| !value.is_null()) else { continue };
+                // TOML has no integers above 2^63, which hashes and ids often are. They become strings.
+                let value = Value::try_from(value).unwrap_or_else(|_| value.to_string().into());
+                fields.insert(name.clone(), value);
+            }
         }
         Some(fields)
     }
+}
+
+/// Whether a JSON object has a value at a key. TOML turns an unquoted dotted key into nested tables, so a table stands
+/// for the keys within it, and the object may have further ones.
+fn has(object: &Json, key: &str, wanted: &Json) -> bool {
+    match wanted {
+        Json::Object(table) if !table.is_empty() => {
+            table.iter().all(|(inner, value)| has(object, &format!("{key}.{inner}"), value))
+        }
+        _ => look_up(object, key) == Some(wanted),
+    }
+}
+
+/// Returns the value of a key in a JSON object. If there is no such key, its dots select fields of nested objects.
+fn look_up<'a>(object: &'a Json, key: &str) -> Option<&'a Json> {
+    object.get(key).or_else(|| key.split('.').try_fold(object, |inner, field| inner.get(field)))
 }
 
 /// Reports each event that a line printed by the running node matches.

@@ -249,7 +249,7 @@ impl Metrics {
                 return Err(error(other, format!("expected one event for each meaning, found `{name}` and `{other}`")));
             }
             if meaning != Meaning::Work && !event.field_names().iter().any(|field| field == KEY) {
-                let help = format!("identify the write with a group `(?<{KEY}>...)` in `line`");
+                let help = format!("identify the write with a group `(?<{KEY}>...)` in `line`, or with `fields`");
                 return Err(error(name, format!("the event `{name}` has no field `{KEY}`")).help(help));
             }
             Ok(Some(name.clone()))

@@ -82,6 +82,9 @@ impl Params {
             let error = Diagnostic::error("the event `ready` is built in").key(format!("events.{READY}"));
             return Err(error.help("set the key `ready` in a role instead"));
         }
+        for (name, event) in &self.events {
+            event.validate().map_err(|error| error.key(format!("events.{name}")))?;
+        }
         Metrics::of(&self.events).map(drop)
     }
 
