@@ -123,6 +123,19 @@ fn an_event_needs_a_pattern_and_one_source_for_each_field() {
 }
 
 #[test]
+fn a_bank_may_allow_overdrafts() {
+    let history = [
+        r#"{"process": 0, "type": "invoke", "f": "transfer", "value": {"from": 0, "to": 1, "amount": 8}}"#,
+        r#"{"process": 0, "type": "ok", "f": "transfer", "value": {"from": 0, "to": 1, "amount": 8}}"#,
+        r#"{"process": 0, "type": "invoke", "f": "read"}"#,
+        r#"{"process": 0, "type": "ok", "f": "read", "value": {"0": -3, "1": 13}}"#,
+    ];
+    let bank = |keys| printing(&format!("history = {{ model = 'bank', initial = 10{keys} }}"), &history);
+    assert_has(&failure(&bank("")), &["negative"]);
+    on(&bank(", allow_negative_balances = true"), "replay FILE 1").expect(Exit::Passed);
+}
+
+#[test]
 fn a_fault_at_an_event_ends_on_time_although_no_timer_is_pending() {
     let fault = "[[fault]]\nwhen.event = 'program.hello'\nfor = '1ms'\ndo.crash = 'self'\n";
     let client = printing("history.model = 'none'", &["any line"]);

@@ -23,11 +23,14 @@ pub(crate) struct CheckSettings {
     level: Option<String>,
     /// The initial value, count or elements of each object. For a bank, this is the total balance.
     initial: Option<serde_json::Value>,
+    /// Whether the balances of a bank may be negative.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    allow_negative_balances: bool,
 }
 
 impl Default for CheckSettings {
     fn default() -> CheckSettings {
-        CheckSettings { model: "kv".to_owned(), level: None, initial: None }
+        CheckSettings { model: "kv".to_owned(), level: None, initial: None, allow_negative_balances: false }
     }
 }
 
@@ -54,7 +57,13 @@ impl CheckSettings {
     pub(crate) fn options(&self) -> Options {
         let initial = self.initial.as_ref().and_then(|initial| initial.to_string().parse().ok());
         let model = Model::named(&self.model);
-        Options { model, level: self.level.clone(), initial, ..Options::default() }
+        Options {
+            model,
+            level: self.level.clone(),
+            initial,
+            allow_negative_balances: self.allow_negative_balances,
+            ..Options::default()
+        }
     }
 
     /// Checks that the model exists, and that the other keys apply to it.
