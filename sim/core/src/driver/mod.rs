@@ -190,7 +190,7 @@ impl Drop for Injected {
 struct NoSystem;
 
 impl SystemHooks for NoSystem {
-    fn reconfigure(&self, _: NodeId, _: &toml::Table) -> Option<RoleMain> {
+    fn reconfigure(&self, _: NodeId) -> Option<RoleMain> {
         None
     }
 

@@ -18,8 +18,8 @@ pub trait SystemHooks {
     /// Whether an active fault holds the node down.
     fn is_held_down(&self, node: NodeId) -> bool;
 
-    /// Replaces parameters of a node, and returns its code with the new ones.
-    fn reconfigure(&self, node: NodeId, with: &toml::Table) -> Option<RoleMain>;
+    /// Returns the code of a node after a [`Fault::Reconfigure`] of it has begun or ended.
+    fn reconfigure(&self, node: NodeId) -> Option<RoleMain>;
 
     /// An action of the system, and the node to run it on: the first of `on`, or else of all operators, that is up.
     /// `None` if there is none.
@@ -69,7 +69,7 @@ pub fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
             world::crash(nodes, Crash::Power);
             booting.into_iter().for_each(|node| world::boot(node));
         }
-        Fault::Reconfigure { nodes, with } => restart_with(nodes, with, hooks),
+        Fault::Reconfigure { nodes, .. } => reconfigure(nodes, hooks),
         Fault::Action { name, args, on } => {
             if let Some((operator, action)) = hooks.action(name, args, on.as_deref()) {
                 world::spawn_on(operator, action);
@@ -119,6 +119,7 @@ pub fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
             world::crash(&nodes.iter().copied().filter(has_ended).collect::<Vec<_>>(), Crash::Power);
             boot_unless_held_down(nodes, hooks);
         }
+        Fault::Reconfigure { nodes, temporary: true, .. } => reconfigure(nodes, hooks),
         Fault::KillProcess { .. } | Fault::CrashRestart(_) | Fault::Reconfigure { .. } | Fault::Action { .. } => {}
         Fault::Reset { .. } | Fault::Errno(_) => {}
         _ => switch(id, fault, Switch::Off),
@@ -134,10 +135,10 @@ fn boot_unless_held_down(nodes: &[NodeId], hooks: &dyn SystemHooks) {
 }
 
 /// Restarts nodes with other parameters. A node that another fault holds down gets them at its next boot.
-fn restart_with(nodes: &[NodeId], with: &toml::Table, hooks: &dyn SystemHooks) {
+fn reconfigure(nodes: &[NodeId], hooks: &dyn SystemHooks) {
     world::crash(nodes, Crash::Process);
     for &node in nodes {
-        if let Some(main) = hooks.reconfigure(node, with) {
+        if let Some(main) = hooks.reconfigure(node) {
             world::set_main(node, main);
         }
     }

@@ -112,7 +112,7 @@ impl<N> Fault<N> {
                 format!("{name} {}, {sectors} sectors{files}", list(nodes))
             }
             Fault::KillProcess { nodes, matching: Some(text) } => format!("{name} {} `{text}`", list(nodes)),
-            Fault::Reconfigure { nodes, with } => {
+            Fault::Reconfigure { nodes, with, .. } => {
                 format!("{name} {} {}", list(nodes), toml::Value::Table(with.clone()))
             }
         }

@@ -193,14 +193,17 @@ pub enum Fault<N> {
         #[serde(default = "all_files")]
         files: String,
     },
-    /// Kills the processes and immediately restarts them with different parameters, such as another `version`. The
-    /// nodes keep these after the run heals, because few data formats can be downgraded.
+    /// Kills the processes and immediately restarts them with different parameters, such as another `version`. By
+    /// default the nodes keep these after the run heals, because few data formats can be downgraded.
     Reconfigure {
         /// The affected nodes.
         nodes: N,
         /// Keys of `[system]` and their new values.
         #[schemars(with = "BTreeMap<String, serde_json::Value>")]
         with: toml::Table,
+        /// Whether the change is undone when the fault ends, by another kill and restart.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        temporary: bool,
     },
     /// Runs one of the system's actions on an operator node, such as adding a server or moving a shard.
     Action {
@@ -390,7 +393,9 @@ impl<N> Fault<N> {
             Fault::DiskFull { nodes, free } => Fault::DiskFull { nodes: rename(nodes), free },
             Fault::BitRot { nodes, sectors, files } => Fault::BitRot { nodes: rename(nodes), sectors, files },
             Fault::BadSectors { nodes, sectors, files } => Fault::BadSectors { nodes: rename(nodes), sectors, files },
-            Fault::Reconfigure { nodes, with } => Fault::Reconfigure { nodes: rename(nodes), with },
+            Fault::Reconfigure { nodes, with, temporary } => {
+                Fault::Reconfigure { nodes: rename(nodes), with, temporary }
+            }
             Fault::Action { name, args, on } => Fault::Action { name, args, on: on.map(rename) },
             Fault::Message(fault) => Fault::Message(fault),
             Fault::Reset { from, to } => Fault::Reset { from: rename(from), to: rename(to) },
@@ -407,7 +412,7 @@ impl<N> Fault<N> {
             self,
             Fault::CrashRestart(_)
                 | Fault::KillProcess { .. }
-                | Fault::Reconfigure { .. }
+                | Fault::Reconfigure { temporary: false, .. }
                 | Fault::Message(MessageFault::Drop | MessageFault::Reset)
                 | Fault::Reset { .. }
                 | Fault::Errno(_)

@@ -230,6 +230,7 @@ impl Linter<'_, '_> {
                     .label("nothing is undone after this time")
                     .help(match all[0].name() {
                         "bit_rot" | "bad_sectors" => "remove it; the damage remains until the sector is written again",
+                        "reconfigure" => "remove it, or set `temporary = true` in the fault",
                         "errno" | "reset" => "remove it, and repeat the fault with `times` or `every`",
                         "message" => "remove it, or use `delay`, which holds the message back for this time",
                         _ => "remove it, or use `crash`, which keeps the nodes down for this time",

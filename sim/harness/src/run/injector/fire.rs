@@ -14,7 +14,7 @@ use super::targets::{Involved, Matched};
 use super::{Injector, budget, targets};
 use crate::scenario::plan::{FOREVER_NS, What};
 use crate::scenario::target::Targets;
-use crate::system::{OPERATOR, RoleMain, faults, of_role, overlay};
+use crate::system::{OPERATOR, RoleMain, faults, of_role};
 
 /// Where in a run a fault fires.
 #[derive(Clone, Copy)]
@@ -255,9 +255,8 @@ impl Injector {
 }
 
 impl SystemHooks for Injector {
-    fn reconfigure(&self, node: NodeId, with: &toml::Table) -> Option<RoleMain> {
-        overlay(self.parameters.borrow_mut().entry(node).or_default(), with);
-        let with = self.parameters_of(node);
+    fn reconfigure(&self, node: NodeId) -> Option<RoleMain> {
+        let with = self.update_parameters(node);
         // Bad values were reported when the scenario was checked, and bad combinations are reported after the run.
         self.instance.boot(&self.roster.nodes[node.index()].role, Some(&with)).ok().flatten()
     }
@@ -274,11 +273,6 @@ impl SystemHooks for Injector {
 }
 
 impl Injector {
-    /// The parameters of a node that faults have replaced.
-    pub(crate) fn parameters_of(&self, node: NodeId) -> toml::Table {
-        self.parameters.borrow().get(&node).cloned().unwrap_or_default()
-    }
-
     /// The node that an action runs on: the first operator that is up, of these or of all.
     pub(super) fn operator(&self, on: Option<&[NodeId]>) -> Option<NodeId> {
         let is_up = |id: &NodeId| world::with(|world| world.kernel.is_up(*id));

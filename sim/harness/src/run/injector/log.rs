@@ -97,19 +97,6 @@ impl Injector {
         self.state.borrow().injected.iter().map(|injected| (injected.fault.name(), injected.at_ns)).collect()
     }
 
-    /// The parameters that each `reconfigure` has left on each of its nodes, with the name of its rule.
-    pub(crate) fn reconfigurations(&self) -> Vec<(String, toml::Table)> {
-        let (mut of_nodes, mut all) = (BTreeMap::<NodeId, toml::Table>::new(), Vec::new());
-        for injected in &self.state.borrow().injected {
-            let Fault::Reconfigure { nodes, with } = &injected.fault else { continue };
-            for node in nodes {
-                overlay(of_nodes.entry(*node).or_default(), with);
-                all.push((injected.name.clone(), of_nodes[node].clone()));
-            }
-        }
-        all
-    }
-
     /// The times at which the faults of a rule were active.
     pub(crate) fn spans_of(&self, rule: &str) -> Vec<Range<u64>> {
         let state = self.state.borrow();

@@ -15,12 +15,12 @@ mod fire;
 mod log;
 mod miss;
 mod occurrences;
+mod parameters;
 mod rule;
 mod targets;
 mod triggers;
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use agenda::{Due, State};
@@ -57,8 +57,8 @@ pub(super) struct Injector {
     reseeded: Cell<Option<Reseed>>,
     /// The time at which the run stops for a branch.
     stop_ns: Cell<Option<u64>>,
-    /// The parameters that faults have replaced.
-    parameters: RefCell<BTreeMap<NodeId, toml::Table>>,
+    /// The parameters that faults have replaced, oldest first.
+    reconfigurations: RefCell<Vec<parameters::Reconfiguration>>,
     state: RefCell<State>,
 }
 
@@ -82,7 +82,7 @@ impl Injector {
             reseed: Cell::new(reseed),
             reseeded: Cell::new(None),
             stop_ns: Cell::new(None),
-            parameters: RefCell::default(),
+            reconfigurations: RefCell::default(),
             state: RefCell::default(),
         });
         injector.plan(plan, seed);

@@ -50,7 +50,7 @@ fn faults() -> Vec<FrozenFault> {
         Fault::DiskFull { nodes: one(), free: Size::from_bytes(4096) },
         Fault::BitRot { nodes: one(), sectors: 3, files: "wal/*".to_owned() },
         Fault::BadSectors { nodes: one(), sectors: 1, files: "*".to_owned() },
-        Fault::Reconfigure { nodes: one(), with: toml::toml! { batch = 8 } },
+        Fault::Reconfigure { nodes: one(), with: toml::toml! { batch = 8 }, temporary: true },
         Fault::Action { name: "grow".to_owned(), args: toml::toml! { by = 2 }, on: None },
     ];
     let each = all.into_iter().enumerate().map(|(i, fault)| FrozenFault {

@@ -295,7 +295,11 @@ fn table() -> Vec<Row> {
         row(link(LinkPatch { queue: Some(Size::from_bytes(1)), ..patch }), silence, ["", "a>b", ""]),
         row(Fault::SlowCpu { nodes: a(), poll: of_ms(1) }, spin, ["fast", "slow", "fast"]),
         // The parameters themselves: `reconfigured_parameters_stay_until_they_are_replaced` in rules.rs.
-        row(Fault::Reconfigure { nodes: a(), with: toml::Table::new() }, incarnations, ["1 1 1", "2 1 1", "2 1 1"]),
+        row(
+            Fault::Reconfigure { nodes: a(), with: toml::Table::new(), temporary: false },
+            incarnations,
+            ["1 1 1", "2 1 1", "2 1 1"],
+        ),
     ];
     for row in &mut table {
         match &row.fault {

@@ -42,7 +42,7 @@ do = { one_of = [
     { crash_loop = { nodes = "random(server)", up = "30ms", down = "20ms" } },
     { swizzle = "all" },
     { slow_cpu = { nodes = "random(2, server)", poll = "50us" } },
-    { reconfigure = { nodes = "random(server)", with = { batch = 9 } } },
+    { reconfigure = { nodes = "random(server)", with = { batch = 9 }, temporary = true } },
     { reconfigure = { nodes = "random(server)", with.version = "v2" } },
     { link = { from = "all", to = "all", set = { bandwidth = "20kB/s", queue = "300B" } } },
     { disk = { nodes = "server", set = { read = { constant = "1ms" }, sync_error = 0.5, corrupt_read = 0.3 } } },

@@ -441,6 +441,21 @@ fn the_heal_restarts_every_node_and_undoes_every_fault() {
 }
 
 #[test]
+fn temporary_parameters_are_undone_in_any_order_and_by_the_heal() {
+    let rule = |(times, batch)| {
+        format!(
+            "[[fault]]\n{times}\ndo.reconfigure = {{ nodes = 'server-0', with.batch = {batch}, temporary = true }}\n"
+        )
+    };
+    let rules = [("at = '1s'\nfor = '1s'", 7), ("at = '1200ms'\nfor = '100ms'", 8), ("at = '1500ms'", 9)];
+    let (records, report) = recorded("holders = 1", "protect = false", &rules.map(rule).concat());
+    assert_eq!(report.failure, None);
+    let seen: Vec<&str> =
+        records.iter().filter_map(|record| record.text.strip_prefix("toy.holding { batch: ")).collect();
+    assert_eq!(seen, ["1 }", "7 }", "8 }", "7 }", "9 }", "9 }", "1 }"]);
+}
+
+#[test]
 fn reconfigured_parameters_stay_until_they_are_replaced() {
     let rule = |(at, with)| format!("[[fault]]\nat = '{at}'\ndo.reconfigure = {{ nodes = 'server-0', with.{with} }}\n");
     let rule = &[("1s", "batch = 7"), ("1200ms", "version = 'v2'"), ("1500ms", "batch = 8")].map(rule).concat();
