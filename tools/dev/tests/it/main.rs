@@ -63,11 +63,14 @@ fn files(directory: &Path, extension: &str) -> Vec<PathBuf> {
     found
 }
 
-/// A directory with copies of the scenarios and the kept runs, for commands that write.
+/// A directory with copies of the native scenarios and the kept runs, for commands that write.
 fn scratch() -> TempDir {
     let directory = tempfile::tempdir().unwrap();
     for (name, extension) in [("scenarios", "toml"), ("seeds", "toml"), ("seeds", "lock")] {
         for file in files(&root().join(name), extension) {
+            if file.ancestors().any(|above| above.join(".dst-ignore").exists()) {
+                continue;
+            }
             let copy = directory.path().join(file.strip_prefix(root()).unwrap());
             fs::create_dir_all(copy.parent().unwrap()).unwrap();
             fs::copy(file, copy).unwrap();

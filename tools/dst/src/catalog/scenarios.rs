@@ -26,6 +26,9 @@ pub(crate) const DIRECTORY: &str = "scenarios";
 /// The name of directories with scenarios whose runs are large.
 const LARGE: &str = "large";
 
+/// A subdirectory that has a file of this name is left out, unless the command line names it.
+const IGNORE: &str = ".dst-ignore";
+
 /// The help for directories without scenarios.
 const HELP_IF_NONE: &str = "a scenario is a file whose name ends in `.toml`; create one with `cargo dst new scenario`";
 
@@ -178,7 +181,8 @@ fn walk(directory: &Path, scope: Scope, found: &mut BTreeSet<PathBuf>) -> Result
             // Skip a bundle's copies of host files, whose names may end in `.toml` too.
             let has_copies = path.ends_with(bundled::ROOT) && path.with_file_name(bundled::MANIFEST).exists();
             let is_out_of_scope = scope != Scope::All && path.file_name().is_some_and(|name| name == LARGE);
-            if !has_copies && !is_out_of_scope {
+            let is_ignored = path.join(IGNORE).exists();
+            if !has_copies && !is_out_of_scope && !is_ignored {
                 walk(&path, scope, found)?;
             }
         } else if path.extension().is_some_and(|extension| extension == "toml") && path.is_file() {
@@ -348,6 +352,18 @@ mod tests {
         assert_eq!(find("", Scope::Ordinary), [at("kv/crash.toml")]);
         assert_eq!(find("large", Scope::Ordinary), [at("large/kv/many.toml")]);
         assert_eq!(find("large/kv/many.toml", Scope::Ordinary), [at("large/kv/many.toml")]);
+    }
+
+    #[test]
+    fn an_ignored_directory_is_left_out_unless_it_is_named() {
+        let directory = tempfile::tempdir().unwrap();
+        let at = |path: &str| directory.path().join(path);
+        fs::create_dir_all(at("servers/etcd")).unwrap();
+        for path in ["crash.toml", "servers/etcd/crash.toml", "servers/.dst-ignore"] {
+            fs::write(at(path), "").unwrap();
+        }
+        assert_eq!(find(&[at("")], Scope::All).unwrap(), [at("crash.toml")]);
+        assert_eq!(find(&[at("servers")], Scope::All).unwrap(), [at("servers/etcd/crash.toml")]);
     }
 
     #[test]

@@ -102,13 +102,13 @@ fn rename(source: &str, at: usize) -> String {
     format!("{}x{}", &source[..end], &source[end..])
 }
 
-/// The shipped scenarios.
+/// The shipped scenarios of the example systems.
 static SHIPPED: LazyLock<Vec<(String, String)>> = LazyLock::new(|| {
     let mut directories = vec![PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../scenarios")];
     let mut files = Vec::new();
     while let Some(directory) = directories.pop() {
         for path in fs::read_dir(directory).unwrap().flatten().map(|entry| entry.path()) {
-            if path.is_dir() {
+            if path.is_dir() && !path.join(".dst-ignore").exists() {
                 directories.push(path);
             } else if path.extension().is_some_and(|extension| extension == "toml") {
                 files.push((

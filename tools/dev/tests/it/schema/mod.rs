@@ -23,7 +23,7 @@ fn problem(text: &str) -> Option<String> {
 fn each_scenario(directory: &Path, visit: &mut impl FnMut(&Path, &str)) {
     for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
-        if path.is_dir() {
+        if path.is_dir() && !path.join(".dst-ignore").exists() {
             each_scenario(&path, visit);
         } else if path.extension().is_some_and(|extension| extension == "toml") {
             visit(&path, &fs::read_to_string(&path).unwrap());
