@@ -27,6 +27,9 @@ pub trait ProgramsPlugin: Sync {
     /// Returns the executable at a path of the host. Its name is that path.
     fn executable(&self, path: &Path) -> Arc<dyn DynExecutable>;
 
+    /// Returns the object file with the counted atomic operations, which Rust programs are linked with.
+    fn atomics(&self) -> &'static [u8];
+
     /// Returns the files and directories of the host that belong to the executable at an absolute path.
     fn files_of(&self, executable: &Path) -> Vec<PathBuf>;
 

@@ -46,6 +46,10 @@ impl ProgramsPlugin for Plugin {
         Arc::new(Executable::installed(path).named(&path.to_string_lossy()))
     }
 
+    fn atomics(&self) -> &'static [u8] {
+        program::ATOMICS_OBJECT
+    }
+
     fn files_of(&self, executable: &Path) -> Vec<PathBuf> {
         program::files_of(executable)
     }

@@ -106,9 +106,10 @@ impl Executable {
     fn locate(&self) -> Result<PathBuf, ExecutableError> {
         Linux.check_host()?;
         let path = match &self.source {
-            Source::Cargo(directory, bin) => build_binary(directory, bin)?,
+            Source::Cargo(directory, bin) => build_binary(directory, bin, loader::ATOMICS_OBJECT)?,
             Source::Tests(directory, flags) => {
-                let found = TestTarget::build(directory, flags)?.into_iter().find(|it| it.name == self.name);
+                let targets = TestTarget::build(directory, flags, loader::ATOMICS_OBJECT)?;
+                let found = targets.into_iter().find(|it| it.name == self.name);
                 found.ok_or_else(|| ExecutableError(format!("`cargo test` has no target `{}`", self.name)))?.path
             }
             Source::GoTests(go, import_path) => go.build(import_path)?,

@@ -280,6 +280,7 @@ pub use command::{Child, MainProcessKilled, Program};
 pub use debugger::{running_thread, stop_debugger};
 pub use executable::{Executable, code_map, files_of, interpreter_of, read_host_file};
 pub use image::DiskImage;
+pub use loader::ATOMICS_OBJECT;
 pub use seedbed_core::programs::ExecutableError;
 pub use toolchains::build::{GoCommand, GoPackage, TestTarget};
 

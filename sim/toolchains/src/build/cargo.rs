@@ -38,7 +38,7 @@ pub(super) struct Workspace {
 
 impl Workspace {
     /// The workspace that Cargo finds in a directory, or by a flag `--manifest-path=PATH` among `flags`.
-    pub(super) fn open(directory: &Path, flags: &[String]) -> Result<Workspace, String> {
+    pub(super) fn open(directory: &Path, flags: &[String], atomics: &[u8]) -> Result<Workspace, String> {
         if !directory.is_dir() {
             return Err("no such directory, expected a directory with a Cargo.toml".to_owned());
         }
@@ -55,10 +55,10 @@ impl Workspace {
             PASS.join("' '")
         );
         // Cargo does not rebuild when the wrapper or the object file changes, so each version has its own directory.
-        let version = hash_bytes(&[wrapper.as_bytes(), loader::ATOMICS_OBJECT].concat()) as u32;
+        let version = hash_bytes(&[wrapper.as_bytes(), atomics].concat()) as u32;
         let target = Path::new(metadata["target_directory"].as_str().unwrap_or("target"));
         let target = target.join(format!("programs/{version:08x}"));
-        for (name, bytes) in [("atomics.o", loader::ATOMICS_OBJECT), ("wrapper", wrapper.as_bytes())] {
+        for (name, bytes) in [("atomics.o", atomics), ("wrapper", wrapper.as_bytes())] {
             write_once(&target.join(name), bytes).map_err(|error| format!("{}: {error}", target.display()))?;
         }
 
@@ -82,10 +82,15 @@ fn tool(name: &str, directory: &Path) -> Command {
     command
 }
 
-/// Builds a binary, and returns its path. A terminal shows Cargo's progress.
-pub fn build_binary(directory: &Path, bin: &str) -> Result<PathBuf, ExecutableError> {
+/// Builds a binary, and returns its path. A terminal shows Cargo's progress. `atomics` is the loader's object file with
+/// the counted atomic operations.
+///
+/// # Errors
+///
+/// Fails if the workspace has no such binary, or the build fails.
+pub fn build_binary(directory: &Path, bin: &str, atomics: &[u8]) -> Result<PathBuf, ExecutableError> {
     let failed = |why: String| ExecutableError(format!("cannot build `{bin}` in {}: {why}", directory.display()));
-    let workspace = Workspace::open(directory, &[]).map_err(failed)?;
+    let workspace = Workspace::open(directory, &[], atomics).map_err(failed)?;
     let mut cargo = workspace.cargo("build");
     cargo.args(["--package", package_of(&workspace.metadata, bin).map_err(failed)?, "--bin", bin]);
     if io::stderr().is_terminal() {

@@ -42,14 +42,14 @@ pub struct TestTarget {
 impl TestTarget {
     /// Builds the targets that `cargo test` would run in the given directory with the given options, each of which must
     /// be a single word. Cargo writes its progress and errors to standard error. Doctests are not targets, so the
-    /// options must exclude them.
+    /// options must exclude them. `atomics` is the loader's object file with the counted atomic operations.
     ///
     /// # Errors
     ///
     /// Fails if there is no workspace or the build fails.
-    pub fn build(directory: &Path, flags: &[String]) -> Result<Vec<TestTarget>, ExecutableError> {
+    pub fn build(directory: &Path, flags: &[String], atomics: &[u8]) -> Result<Vec<TestTarget>, ExecutableError> {
         let failed = |why: String| ExecutableError(format!("cannot build the tests in {}: {why}", directory.display()));
-        let workspace = Workspace::open(directory, flags).map_err(failed)?;
+        let workspace = Workspace::open(directory, flags, atomics).map_err(failed)?;
 
         let mut build = workspace.cargo("test");
         build.args(flags).args(["--no-run", "--message-format=json-render-diagnostics"]);

@@ -1,7 +1,6 @@
 //! The log of injected faults, for the counters, the report and the frozen file, and the reasons why others were
 //! skipped.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 use seedbed_core::base::collections::Set;
@@ -17,8 +16,8 @@ use crate::scenario::counters::counted_as;
 use crate::scenario::freeze::FrozenFault;
 use crate::scenario::plan::{Action, Every, FOREVER_NS};
 use crate::scenario::when::{Edge, Until};
+use crate::system::ObligationKind;
 use crate::system::obligations::Attempts;
-use crate::system::{ObligationKind, overlay};
 
 impl Injector {
     pub(crate) fn add_to(&self, counters: &mut Counters) {

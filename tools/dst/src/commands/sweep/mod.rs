@@ -40,7 +40,8 @@ const DEFAULT_TIME: Duration = Duration::from_secs(60);
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct SweepArgs {
-    /// Scenario files, or directories to search for them; subdirectories named `large` are skipped [default: scenarios]
+    /// Scenario files, or directories to search for them; subdirectories that are named `large` or have a file
+    /// `.dst-ignore` are skipped [default: scenarios]
     #[arg(value_name = "SCENARIO|DIR")]
     pub scenarios: Vec<PathBuf>,
     /// The seeds to run for each scenario: A to B-1, or 0 to N-1

@@ -112,7 +112,7 @@ pub(super) fn respell(args: &mut [OsString]) -> Result<()> {
 }
 
 impl TestArgs {
-    fn plan(&self, directory: &Path, programs: &'static dyn ProgramsPlugin) -> Result<Plan> {
+    fn plan(&self, directory: &Path) -> Result<Plan> {
         let given = Given {
             cargo_flag: self.cargo.first(),
             go_flag: self.go.first(),
@@ -122,12 +122,12 @@ impl TestArgs {
         let plan = match choice::choose(given, directory)? {
             Kind::Cargo => self.cargo.plan(self.selectors.iter().chain(&self.trailing), self.virtual_timeout)?,
             Kind::Go => self.go.plan(&self.selectors, self.virtual_timeout),
-            Kind::Command => self.plan_command(programs)?,
+            Kind::Command => self.plan_command()?,
         };
         Ok(if self.no_fail_fast { Plan { stop: Stop::Never, ..plan } } else { plan })
     }
 
-    fn plan_command(&self, programs: &'static dyn ProgramsPlugin) -> Result<Plan> {
+    fn plan_command(&self) -> Result<Plan> {
         if self.together {
             return Err(BadInput::error(
                 "`--together` has no effect on a command, which is a single test",
@@ -135,7 +135,7 @@ impl TestArgs {
             ));
         }
         Ok(Plan {
-            framework: Box::new(TestCommand { words: self.trailing.clone(), programs }),
+            framework: Box::new(TestCommand { words: self.trailing.clone() }),
             style: Box::new(LibtestStyle),
             time_limit: self.virtual_timeout.unwrap_or(DEFAULT_TIME_LIMIT),
             only_lists: false,
@@ -147,7 +147,12 @@ impl TestArgs {
         })
     }
 
-    fn settings(&self, directory: PathBuf, time_limit: Duration) -> Result<Settings> {
+    fn settings(
+        &self,
+        directory: PathBuf,
+        time_limit: Duration,
+        programs: &'static dyn ProgramsPlugin,
+    ) -> Result<Settings> {
         let inherited = |name: &str| Some((name.to_owned(), std::env::var(name).ok()?));
         let given = self.env.iter().map(|it| match it.split_once('=') {
             Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
@@ -156,6 +161,7 @@ impl TestArgs {
             }),
         });
         Ok(Settings {
+            programs,
             directory,
             env: ["PATH", "HOME", "USER"].into_iter().filter_map(inherited).collect(),
             secret_env: given.collect::<Result<_>>()?,
@@ -169,7 +175,7 @@ impl TestArgs {
 pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     let programs = programs::require("`dst test`")?;
     let directory = std::env::current_dir()?;
-    let plan = &args.plan(&directory, programs)?;
+    let plan = &args.plan(&directory)?;
     let junit = args.junit.as_deref().map(|file| Destination::check(file, output::Kind::Junit)).transpose()?;
     let batch = &args.runs.batch(workers, console);
     let trial = &Trial {
@@ -185,7 +191,7 @@ pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, w
 
     // The JUnit report is written even after an error, with the results up to that point.
     let mut all = Vec::new();
-    let exit = args.settings(directory, plan.time_limit).and_then(|settings| {
+    let exit = args.settings(directory, plan.time_limit, programs).and_then(|settings| {
         provide_variables(settings.secret_env.clone());
         let (is_together, lasts, bundles) = (args.together, args.lasts, args.bundles.create()?);
         Execution { plan, settings: &settings, trial, console, is_together, lasts, bundles }.run(&mut all)

@@ -70,7 +70,7 @@ impl Cargo {
 impl Framework for Cargo {
     fn suites(&self, settings: &Settings) -> Result<Vec<Suite>> {
         let help = "check that `cargo test` builds the tests with the same options";
-        let targets = TestTarget::build(&settings.directory, &self.flags);
+        let targets = TestTarget::build(&settings.directory, &self.flags, settings.programs.atomics());
         let targets = targets.map_err(|error| BadInput::error(error.to_string(), help))?;
         // Cargo has built all targets at once, so no scenario needs to build its own.
         let mut executables = Executables::provided();

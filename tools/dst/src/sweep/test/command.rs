@@ -23,7 +23,6 @@ const MAX_INTERPRETERS: usize = 5;
 /// A command with its arguments.
 pub(crate) struct TestCommand {
     pub words: Vec<String>,
-    pub programs: &'static dyn ProgramsPlugin,
 }
 
 impl Framework for TestCommand {
@@ -32,16 +31,17 @@ impl Framework for TestCommand {
         let path = settings.secret_env.get("PATH").or(settings.env.get("PATH"));
         let searched: Vec<PathBuf> = path.into_iter().flat_map(env::split_paths).collect();
         let program = find(&self.words[0], directory, &searched)?;
-        check_loadable(&program, self.programs)?;
+        check_loadable(&program, settings.programs)?;
         let name = self.words.iter().map(|word| text::quoted(word)).collect::<Vec<_>>().join(" ");
 
         // The command sees the directories in PATH, its own installation and that of its interpreter, and the project.
         let project = directory.ancestors().find(|it| it.join(".git").exists() || it.join("go.mod").exists());
-        let interpreter_of = |file: &PathBuf| interpreter(&self.programs.interpreter_of(file), directory, &searched);
+        let interpreter_of =
+            |file: &PathBuf| interpreter(&settings.programs.interpreter_of(file), directory, &searched);
         let executed = std::iter::successors(Some(program.clone()), interpreter_of);
         let executed = Vec::from_iter(executed.take(MAX_INTERPRETERS + 1));
         let linked = executed.iter().filter_map(|file| file.canonicalize().ok());
-        let installed = linked.chain(executed.clone()).flat_map(|file| self.programs.files_of(&file));
+        let installed = linked.chain(executed.clone()).flat_map(|file| settings.programs.files_of(&file));
         let candidates = searched.into_iter().chain(installed).chain(project.map(Path::to_owned));
         let own = candidates.filter(|it| {
             let is_below_root = it.is_absolute() && it.parent().is_some();

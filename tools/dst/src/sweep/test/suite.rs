@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use seedbed::scenario::{ScenarioFile, WorkloadEntry};
-use seedbed::{Phase, Scenario, Time};
+use seedbed::{Phase, ProgramsPlugin, Scenario, Time};
 use toml::{Table, toml};
 use toolchains::test::name_of_tests;
 use toolchains::test::runner::Runner;
@@ -47,6 +47,7 @@ pub(crate) trait Framework {
 
 /// The settings that all tests of one `dst test` command share.
 pub(crate) struct Settings {
+    pub programs: &'static dyn ProgramsPlugin,
     /// The working directory of the command.
     pub directory: PathBuf,
     /// The variables that every test inherits.

@@ -97,6 +97,7 @@ services:
     image: ./layout
     env_file: api.env
     restart: always
+    tty: true
     deploy: { replicas: 2 }
     links: ["db:sql"]
     depends_on: { migrate: { condition: service_completed_successfully } }
@@ -120,13 +121,16 @@ fn each_service_becomes_a_role() {
         aliases = ["sql", "store"]
         files = { "/data" = {}, "/settings" = { host = "api.env" } }
         ready.check = { run = "test -e $HOME", retry = "1500ms" }
+        terminal = false
         [migrate]
         image = "./layout"
         command = "sh"
         args = ["-c", "true"]
         depends_on.db = "ready"
         ready = "exit"
+        terminal = false
         [api]
+        terminal = true
         image = "./layout"
         env.A = "1"
         user = "app"
