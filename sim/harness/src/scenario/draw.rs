@@ -193,6 +193,13 @@ fn may_draw(value: &Spanned<Value>) -> bool {
     }
 }
 
+/// Whether the low end of a range of durations is zero.
+fn begins_at_zero(range: &Value) -> bool {
+    let Value::Array(ends) = range else { return false };
+    let low = ends.first().and_then(|low| low.get_ref().as_str()?.parse::<Time>().ok());
+    low.is_some_and(|low| low.nanos() == 0)
+}
+
 impl Draws {
     pub(super) fn new(choices: Choices) -> Draws {
         Draws { choices, made: Vec::new(), widest: 1, problems: Vec::new() }
@@ -207,6 +214,8 @@ impl Draws {
                 ("every" | "for", _) if !matches!(self.choices, Choices::Corner(_)) => {}
                 // The high end would only leave the fault out, and is invalid if it lies beyond the main phase.
                 ("every", _) if self.choices.draw(&path).0 != LOW.0 => {}
+                // A single interval may be zero, but if all were, the fault would fire forever at one moment.
+                ("every", Some((_, range))) if begins_at_zero(range.get_ref()) => {}
                 ("do", Some((Kind::OneOf, _))) => self.visit_children(&path, value.get_mut()),
                 _ => self.visit(&path, value),
             }

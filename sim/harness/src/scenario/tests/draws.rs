@@ -154,6 +154,15 @@ fn corners_have_only_the_ends_of_ranges() {
 }
 
 #[test]
+fn no_corner_pins_an_interval_to_zero() {
+    let text = format!("{HEADER}[[fault]]\nevery = {{ draw = ['0s', '1s'] }}\ndo.crash_restart = 'server'\n");
+    let corners = scenario(&text).corners();
+    for seed in 0..4 {
+        assert_eq!(corners.plan(seed).unwrap().draws, []);
+    }
+}
+
+#[test]
 fn limits_favour_the_ends_and_reach_all_magnitudes() {
     let drawn = |range: &str| -> Vec<String> {
         let scenario = scenario(&format!("{HEADER}a = {{ limits = {range} }}\n"));
