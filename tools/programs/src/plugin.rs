@@ -38,8 +38,8 @@ impl ProgramsPlugin for Plugin {
     }
 
     fn has_suite(&self, plan: &Plan) -> bool {
-        let roles = plan.system_params().get("roles");
-        roles.and_then(|roles| roles.get("client")?.get("tests")).is_some()
+        let params = plan.system_params();
+ params.get("roles").and_then(|roles| roles.get("client")?.get("tests")).is_some()
     }
 
     fn executable(&self, path: &Path) -> Arc<dyn DynExecutable> {

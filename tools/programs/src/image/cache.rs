@@ -9,7 +9,7 @@
 
 use std::io::{self, Error};
 use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::{env, fs};
 
 use seedbed::host::image::ROOT;

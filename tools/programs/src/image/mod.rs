@@ -19,7 +19,6 @@ mod fetch;
 mod store;
 mod tree;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 

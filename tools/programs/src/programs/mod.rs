@@ -29,7 +29,7 @@ use std::collections::BTreeMap;
 
 use seedbed::scenario::Diagnostic;
 use seedbed::system::{ObligationKind, Swarm, skip_trial};
-use seedbed::{Client, Cluster, Date, FailureKind, Manifest, NoArgs, Phase, System};
+use seedbed::{Client, Cluster, Date, Manifest, NoArgs, Phase, System};
 use toolchains::test::suite::ORACLE;
 
 use crate::image::Image;

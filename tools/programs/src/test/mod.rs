@@ -13,7 +13,7 @@ use seedbed::history::{self, Op};
 use seedbed::host::Executables;
 use seedbed::scenario::Diagnostic;
 use seedbed::sync::oneshot;
-use seedbed::{Client, Cluster, FailureKind, Manifest, NoArgs, Phase, System};
+use seedbed::{Client, Cluster, Manifest, NoArgs, Phase, System};
 use seedbed_linux::program::{Child, Executable, Program};
 use serde::{Deserialize, Serialize};
 use toolchains::build::GoCommand;
