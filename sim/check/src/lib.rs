@@ -14,7 +14,8 @@ pub mod ordered;
 pub mod recording;
 pub mod replies;
 pub mod sessions;
-mod sort;
+#[doc(hidden)]
+pub mod sort;
 mod sums;
 pub mod transactions;
 mod violation;

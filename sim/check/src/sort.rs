@@ -2,22 +2,27 @@
 //!
 //! The standard sort is compiled anew for each type and comparison, at several kilobytes each. These functions sort
 //! indexes through a `dyn` comparison instead, which is a little slower. Hot paths use the standard sort.
+//!
+//! The other crates of Seedbed use this module too, since this crate lies below all of them.
 
 use std::cmp::Ordering;
 
 /// Sorts by a comparison.
-pub(crate) fn by<T>(items: &mut [T], compare: impl Fn(&T, &T) -> Ordering) {
+pub fn by<T>(items: &mut [T], compare: impl Fn(&T, &T) -> Ordering) {
+    if items.len() < 2 {
+        return;
+    }
     let order = order(items.len(), &|one, other| compare(&items[one], &items[other]));
     permute(order, &mut |one, other| items.swap(one, other));
 }
 
 /// Sorts by a key.
-pub(crate) fn by_key<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
+pub fn by_key<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
     by(items, |one, other| key(one).cmp(&key(other)));
 }
 
 /// Sorts in ascending order.
-pub(crate) fn ascending<T: Ord>(items: &mut [T]) {
+pub fn ascending<T: Ord>(items: &mut [T]) {
     by(items, T::cmp);
 }
 

@@ -9,6 +9,7 @@ use std::slice;
 use super::{Function, Moment, Notification, Numbers, Recording, Request, Subscription};
 use crate::hash::FixedMap;
 use crate::jepsen::{Model, Value};
+use crate::sort;
 
 /// A successful read, or a change that has not failed.
 #[derive(Clone, Copy)]
@@ -72,7 +73,7 @@ impl<'r> Changes<'r> {
             }));
         }
 
-        sightings.sort_by_key(|sighting| sighting.at);
+        sort::by_key(&mut sightings, |sighting| sighting.at);
         for sighting in sightings {
             if let Some(index) = sighting.value.and_then(|value| changes.index_of(sighting.key, value)) {
                 let write = &mut changes.accesses[index];

@@ -9,6 +9,7 @@
 use std::collections::BTreeMap;
 
 use super::{Cause, Completion, Failure, Moment, Purpose, Recording, Request, Step};
+use crate::sort;
 use crate::{Findings, Violation, Violations};
 
 /// The number of relapses without a fault in between that leaves the verdict unknown. A reply on a stream is known to
@@ -51,7 +52,7 @@ fn failure<T>(completion: &Option<Completion<T>>) -> Option<(Moment, &Failure)> 
 fn relapses(recording: &Recording) -> Option<Vec<(Moment, &Request)>> {
     let mut completed: Vec<_> =
         recording.requests.iter().filter_map(|it| Some((it.completion.as_ref()?, it))).collect();
-    completed.sort_by_key(|(completion, _)| completion.at);
+    sort::by_key(&mut completed, |(completion, _)| completion.at);
 
     // When the last success of each server, function and key began. A server may recover one shard after another.
     let mut successes = BTreeMap::new();

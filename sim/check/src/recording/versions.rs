@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use super::changes::{Changes, Sighting, describe};
 use super::order::{self, Outcome};
 use super::{Function, Numbers, Recording, Request, Scale};
+use crate::sort;
 use crate::{Findings, Violation, Violations};
 
 /// Checks the numbers in the replies and the notifications. A recording without numbers passes. The result is
@@ -99,7 +100,7 @@ fn first_disagreement(numbered: &[Sighting<'_>]) -> Option<Violation> {
 fn first_disorder(recording: &Recording) -> Option<Violation> {
     let successes = || recording.requests.iter().filter_map(|request| Some((request.success()?, request)));
     let mut completed: Vec<_> = successes().collect();
-    completed.sort_by_key(|((at, _), _)| *at);
+    sort::by_key(&mut completed, |((at, _), _)| *at);
     let mut completed = completed.into_iter().peekable();
 
     // The highest number in each scope, among the operations that have completed so far.

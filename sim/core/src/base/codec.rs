@@ -49,7 +49,7 @@ pub fn encode_into<T: Serialize + ?Sized>(out: &mut Vec<u8>, value: &T) -> Resul
 
 /// Returns the encoding of `value`.
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, CodecError> {
-    with_scratch(|out| encode_into(out, value))
+    with_scratch(&mut |out| encode_into(out, value))
 }
 
 /// Specifies how traces display bytes that were encoded in another format. The name in the description is also the type
@@ -80,7 +80,9 @@ thread_local! {
 const MAX_RETAINED: usize = 64 * 1024;
 
 /// The bytes that `fill` appends. A reused buffer collects them, so the result is allocated once, in its final size.
-pub(crate) fn with_scratch(fill: impl FnOnce(&mut Vec<u8>) -> Result<(), CodecError>) -> Result<Vec<u8>, CodecError> {
+pub(crate) fn with_scratch(
+    fill: &mut dyn FnMut(&mut Vec<u8>) -> Result<(), CodecError>,
+) -> Result<Vec<u8>, CodecError> {
     // A nested encoding finds an empty buffer, and so do destructors of thread-locals.
     let mut scratch = SCRATCH.try_with(Cell::take).unwrap_or_default();
     scratch.clear();

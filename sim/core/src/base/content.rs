@@ -127,6 +127,10 @@ pub(crate) fn of(bytes: &[u8]) -> Option<Arc<Description>> {
 fn of_value<T: Serialize + ?Sized>(value: &T) -> Description {
     let mut builder = Builder::summary(LIMIT);
     let _ = value.serialize(&mut builder);
+    of_builder(builder)
+}
+
+fn of_builder(builder: Builder) -> Description {
     let name = builder.kind().to_owned();
     let data = builder.finish();
     Description { name, text: data.to_string(), data: Arc::new(data) }.truncated()

@@ -3,6 +3,7 @@
 //! A nemesis is never applied itself. Its nodes are resolved once, when its rule fires. Then it produces [`Fault`]s,
 //! which are counted, budgeted, undone and frozen like all others.
 
+use check::sort;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -141,7 +142,7 @@ impl NemesisRun {
                         clogs.push((from, fault, until - from));
                     }
                 }
-                clogs.sort_by_key(|(from, ..)| std::cmp::Reverse(*from));
+                sort::by_key(&mut clogs, |(from, ..)| std::cmp::Reverse(*from));
                 Nemesis::Swizzle(nodes)
             }
             other => other,
@@ -200,7 +201,7 @@ impl NemesisRun {
 fn partition(a: &[NodeId], b: &[NodeId]) -> Fault<Vec<NodeId>> {
     let sorted = |side: &[NodeId]| {
         let mut side = side.to_vec();
-        side.sort_unstable();
+        sort::ascending(&mut side);
         side
     };
     Fault::Partition { groups: vec![sorted(a), sorted(b)], in_flight: InFlight::Drop }

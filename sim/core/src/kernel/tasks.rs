@@ -7,6 +7,8 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::Waker;
 
+use check::sort;
+
 use super::Kernel;
 use crate::base::NodeId;
 use crate::base::slab::Id;
@@ -166,7 +168,7 @@ impl Kernel {
     pub fn tasks_of(&self, node: NodeId) -> Vec<TaskId> {
         let of_node = self.tasks.iter().filter(|(_, task)| task.node == node);
         let mut found: Vec<(u32, TaskId)> = of_node.map(|(id, task)| (task.ordinal, id)).collect();
-        found.sort_unstable_by_key(|&(ordinal, _)| ordinal);
+        sort::by_key(&mut found, |&(ordinal, _)| ordinal);
         found.into_iter().map(|(_, id)| id).collect()
     }
 }

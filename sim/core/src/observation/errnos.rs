@@ -5,6 +5,7 @@
 //! event.
 
 use Circumstance::*;
+use check::sort;
 
 use super::families::family_of;
 use crate::base::NodeId;
@@ -60,7 +61,7 @@ pub fn errnos_of(call: &str, holds: &dyn Fn(&Circumstance) -> bool) -> Vec<&'sta
     let family = family_of(call);
     let rows = ERRORS.iter().filter(|(calls, needed, _)| calls.contains(&&*family[0]) && needed.iter().all(holds));
     let mut errnos = Vec::from_iter(rows.flat_map(|(.., errnos)| errnos.iter().copied()));
-    errnos.sort_unstable();
+    sort::ascending(&mut errnos);
     errnos.dedup();
     errnos
 }

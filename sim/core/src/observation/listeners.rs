@@ -4,6 +4,8 @@
 use std::any::{Any, TypeId};
 use std::rc::Rc;
 
+use check::sort;
+
 use super::event::{AnyEvent, EVENTS, EventKind, Moment, dense_id};
 use super::occurrence::{OccurrenceListener, Watch};
 use crate::base::{NodeId, Violation};
@@ -93,7 +95,7 @@ impl Listeners {
             |kind: &&'static EventKind| self.of(kind).is_some_and(|all| all.iter().any(|one| one.owner == owner));
         let mut names: Vec<_> = EVENTS.iter().filter(is_subscribed).map(|kind| kind.name).collect();
         names.extend(self.named.iter().filter(|(_, one)| one.owner == owner).map(|(name, _)| name));
-        names.sort_unstable();
+        sort::ascending(&mut names);
         names
     }
 }

@@ -2,6 +2,8 @@
 
 use std::sync::LazyLock;
 
+use check::sort;
+
 use super::assertion::Assertions;
 use super::event::{self, EVENTS, EventKind};
 use crate::base::seed::{Key, Probability, Purpose, Seed};
@@ -187,7 +189,7 @@ impl Probes {
             .map(|(probe, _)| probe.name.to_owned())
             .chain(self.of_programs.held.iter().cloned())
             .collect();
-        held.sort_unstable();
+        sort::ascending(&mut held);
         held.dedup();
         held
     }

@@ -4,6 +4,7 @@
 use std::cmp::Reverse;
 use std::fmt;
 
+use check::sort;
 use serde::{Deserialize, Serialize};
 
 use super::World;
@@ -73,7 +74,7 @@ impl World {
             let used = row.iter().enumerate().filter(|&(to, &sent)| sent > before(to));
             links.extend(used.map(|(to, sent)| (Reverse(sent - before(to)), from, to)));
         }
-        links.sort_unstable();
+        sort::ascending(&mut links);
         let name = |node: usize| self.nodes[node].name.to_string();
         let traffic = |(Reverse(datagrams), from, to)| Traffic { from: name(from), to: name(to), datagrams };
         links.into_iter().take(BUSIEST).map(traffic).collect()

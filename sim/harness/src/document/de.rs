@@ -28,6 +28,12 @@ pub(crate) fn from_value<T: DeserializeOwned>(value: &Spanned<Value>) -> Result<
     Reader(value).read(PhantomData)
 }
 
+/// Deserializes a value that does not come from a file. With `toml`'s own deserializer, the code for `T` would be
+/// compiled a second time.
+pub(crate) fn from_toml<T: DeserializeOwned>(value: impl Into<toml::Value>) -> Result<T> {
+    from_value(&super::with_span(value.into(), &(0..0)))
+}
+
 #[derive(Clone, Copy)]
 struct Reader<'t>(&'t Spanned<Value>);
 

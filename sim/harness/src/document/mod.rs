@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-pub(crate) use de::{from_table, from_value};
+pub(crate) use de::{from_table, from_toml, from_value};
 pub(crate) use error::ErrorKind;
 pub use error::ReadError;
 use toml::Spanned;

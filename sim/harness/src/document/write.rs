@@ -3,6 +3,8 @@
 
 use std::fmt::{self, Display, Formatter};
 
+use check::sort;
+
 use super::{Table, Value};
 
 /// The longest table in `[system]` that is written without a header.
@@ -18,7 +20,7 @@ pub(crate) fn write(root: &Table) -> String {
 /// Writes the keys of a table, and then its nested tables. `prefix` is its path, followed by a dot.
 fn write_table(text: &mut String, prefix: &str, table: &Table) {
     let mut entries = Vec::from_iter(table);
-    entries.sort_by_key(|(key, _)| key.span().start);
+    sort::by_key(&mut entries, |(key, _)| key.span().start);
     let mut nested = String::new();
     for (key, value) in entries {
         let (key, value) = (quoted_key(key.get_ref()), value.get_ref());

@@ -1,5 +1,6 @@
 //! The third stage of a run: checks, expectations and metrics.
 
+use check::sort;
 use seedbed_core::api::history::History;
 use seedbed_core::base::failure::Requirement;
 use seedbed_core::base::{Failure, FailureKind};
@@ -79,7 +80,7 @@ impl<'a> Ended<'a> {
         let mut known = world::with(|world| std::mem::take(&mut world.failures.tolerated));
         failures.extend(known.extract_if(.., |failure| !is_harmless(failure)));
         // The earliest violation gives the run its signature. `unknown` is not a violation, so it sorts last.
-        failures.sort_by_key(|failure| (failure.kind.is_inconclusive(), failure.at_ns));
+        sort::by_key(failures, |failure| (failure.kind.is_inconclusive(), failure.at_ns));
         // Whatever follows a known failure may be its consequence, but a check tells its own violations apart.
         if let Some(first) = failures.first().filter(|first| is_known(first) && !is_harmless(first)) {
             let check = self.check_that_found(first);

@@ -4,6 +4,7 @@ use std::any::Any;
 use std::rc::Rc;
 use std::time::Duration;
 
+use check::sort;
 use seedbed_core::base::Diagnostic;
 use seedbed_core::base::seed::Seed;
 use seedbed_core::fault::Fault;
@@ -88,7 +89,7 @@ impl<'a> Run<'a> {
             seed = frozen.seed;
             variant.planted.extend_from_slice(&frozen.planted);
         }
-        variant.planted.sort_unstable();
+        sort::ascending(&mut variant.planted);
         variant.planted.dedup();
         if let Some(model) = variant.model {
             plan.disk.model = model;

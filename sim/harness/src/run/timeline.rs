@@ -5,6 +5,7 @@
 
 use std::sync::mpsc;
 
+use check::sort;
 use seedbed_core::base::collections::Map;
 use seedbed_core::base::seed::Seed;
 use seedbed_core::base::{Phase, Time};
@@ -80,7 +81,7 @@ pub fn timeline(plan: &Plan, seed: u64, begins: u64) -> Vec<Planned> {
             planned.push(one(rule, 0, None));
         }
     }
-    planned.sort_by_key(|planned| planned.at_ns.unwrap_or(u64::MAX));
+    sort::by_key(&mut planned, |planned| planned.at_ns.unwrap_or(u64::MAX));
     planned
 }
 
@@ -106,7 +107,7 @@ fn known_times(rule: &Rule, main: u64, rules: &[Rule], times: &Map<&str, Vec<u64
         let ends = starts.filter_map(|(i, at)| Some(at.saturating_add(length(other, i as u64)?)));
         known.extend(ends.map(|at| at.saturating_add(rule.rule.delay.nanos())).filter(|at| *at < main));
         // A later fault may end sooner.
-        known.sort_unstable();
+        sort::ascending(&mut known);
         known.truncate(most);
     }
     known

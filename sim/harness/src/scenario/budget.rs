@@ -2,6 +2,7 @@
 //!
 //! A selector is resolved when the fault fires, so its nodes are unknown here.
 
+use check::sort;
 use seedbed_core::base::collections::{Map, Set};
 
 use super::max_down::MaxDown;
@@ -68,7 +69,7 @@ impl Nodes {
             Target::Random { count, of } if of.is_zones() => {
                 let in_zone = |zone| clients(&mut self.roster.in_zone(zone).into_iter());
                 let mut zones: Vec<usize> = self.roster.zones().into_iter().map(in_zone).collect();
-                zones.sort_unstable_by(|a, b| b.cmp(a));
+                sort::by(&mut zones, |a, b| b.cmp(a));
                 zones.into_iter().take(count.of(self.roster.zones().len())).sum()
             }
             Target::Random { count, of } => count.of(self.pool(of).map_or(0, |pool| pool.len())).min(all),

@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use annotate_snippets::renderer::DEFAULT_TERM_WIDTH;
 use annotate_snippets::{AnnotationKind, Group, Level as Style, Origin, Renderer, Snippet};
+use check::sort;
 pub(super) use seedbed_core::base::{Diagnostic, Level};
 use serde::{Deserialize, Serialize};
 
@@ -34,7 +35,7 @@ pub struct ScenarioError {
 impl ScenarioError {
     /// Creates an error from the problems of a file. They are sorted by position, and duplicates are removed.
     pub fn new(source: Source, mut diagnostics: Vec<Diagnostic>) -> ScenarioError {
-        diagnostics.sort_by_key(|diagnostic| diagnostic.span.as_ref().map_or(0, |span| span.start));
+        sort::by_key(&mut diagnostics, |diagnostic| diagnostic.span.as_ref().map_or(0, |span| span.start));
         let mut unique: Vec<Diagnostic> = Vec::with_capacity(diagnostics.len());
         for diagnostic in diagnostics {
             if !unique.contains(&diagnostic) {
@@ -140,12 +141,12 @@ pub fn suggest<'a>(name: &str, what: &str, known: impl IntoIterator<Item = &'a s
     }
     let distance = |known: &str| strsim::damerau_levenshtein(name, known);
     let nearest = nearest(name, &known);
-    known.sort_unstable();
+    sort::ascending(&mut known);
     known.dedup();
     let mut more = String::new();
     if known.len() > MAX_LISTED && !name.is_empty() {
         more = format!(" and {} more", known.len() - MAX_LISTED);
-        known.sort_by_key(|known| distance(known));
+        sort::by_key(&mut known, |known| distance(known));
         known.truncate(MAX_LISTED);
     }
     let names = known.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");

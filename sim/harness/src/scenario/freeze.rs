@@ -11,6 +11,7 @@ use toml::{Table, Value};
 use super::file::{FaultEntry, ScenarioFile, WorkloadEntry};
 use super::parse::Scenario;
 use super::plan::{Every, Plan, Replay, RunTable, WorkloadTable};
+use crate::document::from_toml;
 
 /// An injected fault, with the nodes that it hit and a unique name.
 #[derive(Clone, Debug)]
@@ -63,7 +64,7 @@ fn workload_entry(workload: &WorkloadTable) -> WorkloadEntry {
 }
 
 fn fault_entry(fault: &FrozenFault) -> FaultEntry {
-    let when = fault.when.clone().map(|when| when.try_into().expect("the injector has written a valid trigger"));
+    let when = fault.when.clone().map(|when| from_toml(when).expect("the injector has written a valid trigger"));
     FaultEntry {
         name: Some(fault.name.clone()),
         at: Some(fault.at),

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use check::sort;
 use toml::Spanned;
 
 use super::error::Diagnostic;
@@ -25,7 +26,7 @@ impl<'t> Places<'t> {
     pub(super) fn of(root: &'t Table) -> Places<'t> {
         let mut items = Vec::new();
         each(root, &mut |item, span| items.push((span, item)));
-        items.sort_by_key(|(span, _)| span.start);
+        sort::by_key(&mut items, |(span, _)| span.start);
         Places(items)
     }
 

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use check::sort;
 use seedbed_core::base::glob_matches;
 use serde::de::{Error, MapAccess, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -133,7 +134,7 @@ impl<'de> Deserialize<'de> for MaxDown {
                 while let Some(entry) = map.next_entry()? {
                     limits.push(entry);
                 }
-                limits.sort_by_key(|(pattern, _)| std::cmp::Reverse(pattern.len()));
+                sort::by_key(&mut limits, |(pattern, _)| std::cmp::Reverse(pattern.len()));
                 Ok(MaxDown { limits })
             }
         }

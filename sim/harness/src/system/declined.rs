@@ -3,6 +3,8 @@
 use std::cmp::Reverse;
 use std::path::Path;
 
+use check::sort;
+
 /// The most lines of the list.
 const MAX_LINES: usize = 8;
 
@@ -17,7 +19,7 @@ const GROUP: usize = 3;
 pub(super) fn describe(declined: &[String], output: &str) -> Option<String> {
     let is_named = |request: &str| output.contains(request.split('(').next().unwrap_or(request));
     let mut ranked: Vec<&str> = declined.iter().rev().map(String::as_str).collect();
-    ranked.sort_by_key(|request| (Reverse(is_named(request)), Path::new(request).is_absolute()));
+    sort::by_key(&mut ranked, |request| (Reverse(is_named(request)), Path::new(request).is_absolute()));
 
     let directory = |request: &'_ str| {
         let path = Some(Path::new(request)).filter(|path| path.is_absolute() && !is_named(request));

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
+use check::sort;
 use seedbed_core::api::probe::{PROBES, ProbeKind};
 use seedbed_core::base::Phase;
 use seedbed_core::base::collections::{Map, Set};
@@ -151,7 +152,7 @@ impl Description {
             let first = self.workloads.first().cloned();
             self.suggested.extend(first.map(|workload| Suggested { phase: Phase::Main, workload, on: None }));
         }
-        self.suggested.sort_by_key(|suggested| suggested.phase);
+        sort::by_key(&mut self.suggested, |suggested| suggested.phase);
     }
 
     /// The failpoints that belong to the system. The prefix of their names, as in `raft.late-write`, matches the

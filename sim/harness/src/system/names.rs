@@ -1,5 +1,6 @@
 //! Checks that the names of nodes, groups, roles, selectors and zones are unique.
 
+use check::sort;
 use seedbed_core::base::ZONES;
 
 use super::{Cluster, Description, MAX_NODES};
@@ -27,7 +28,7 @@ pub(super) fn problem(cluster: &Cluster, description: &Description) -> Option<St
     }
     let mut groups: Vec<&str> = nodes.iter().map(|node| node.group.as_str()).collect();
     groups.retain(|group| !description.roles.iter().any(|role| role == group));
-    groups.sort_unstable();
+    sort::ascending(&mut groups);
     groups.dedup();
     let kinds = [
         ("a node", nodes.iter().map(|node| node.name.as_str()).collect::<Vec<&str>>()),
@@ -40,7 +41,7 @@ pub(super) fn problem(cluster: &Cluster, description: &Description) -> Option<St
     if let Some((name, kind)) = all.iter().find(|(name, _)| TARGET_KEYWORDS.contains(name) || is_zone(name)) {
         return Some(format!("`{name}` is the name of {kind}, and is a keyword of scenarios"));
     }
-    all.sort_by_key(|(name, _)| *name);
+    sort::by_key(&mut all, |(name, _)| *name);
     let twice = all.windows(2).find(|two| two[0].0 == two[1].0)?;
     Some(format!("`{}` is the name of {} and of {}", twice[0].0, twice[0].1, twice[1].1))
 }

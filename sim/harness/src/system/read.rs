@@ -44,7 +44,7 @@ fn schema_of(id: TypeId, generate: fn(&mut SchemaGenerator) -> Schema) -> Rc<Sch
 
 /// Reads a table whose bounds were checked before.
 pub(super) fn deserialize<T: DeserializeOwned>(table: toml::Table) -> Result<T, ReadError> {
-    document::from_value(&document::with_span(table.into(), &(0..0)))
+    document::from_toml(table)
 }
 
 /// Reads a table and fills in its defaults. A table whose defaults TOML cannot express stays unchanged.

@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use check::sort;
+
 use super::{Ran, Test, describe, first_failure, quoted};
 use crate::run::options::RunOptions;
 use crate::run::{run, validate};
@@ -81,7 +83,7 @@ fn files(directory: &Path) -> io::Result<Vec<PathBuf>> {
             found.push(name);
         }
     }
-    found.sort();
+    sort::ascending(&mut found);
     Ok(found)
 }
 

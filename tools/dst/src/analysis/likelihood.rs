@@ -6,6 +6,7 @@
 use std::ops::ControlFlow;
 
 use anyhow::{Result, ensure};
+use check::sort;
 use seedbed::{Failure, Reseed, Stream};
 
 use crate::base::exit::BadInput;
@@ -59,7 +60,7 @@ impl Search<'_> {
             // The first time is `from`, which has been sampled.
             times.remove(0);
             samples.extend(self.rates(&mut *progress, batch, times)?);
-            samples.sort_by_key(|sample| sample.at_ns);
+            sort::by_key(&mut samples, |sample| sample.at_ns);
         }
         Ok(samples)
     }

@@ -9,6 +9,7 @@ use std::cmp::Reverse;
 use std::ops::ControlFlow;
 
 use anyhow::{Context, Result};
+use check::sort;
 use seedbed::scenario::ScenarioFile;
 use seedbed::{ListedPreemption, Outcome, Reseed, Time};
 
@@ -53,7 +54,7 @@ pub(crate) fn find<'a>(subject: &Subject<'a>, failing: &FailingRun, batch: &Batc
     let frozen = failing.frozen.to_scenario("frozen.toml").context("the frozen run is invalid")?;
     let mut timed = without_a_fault(subject, failing)?;
     timed.extend(reseeded(subject, failing));
-    timed.sort_by_key(|(at_ns, _)| Reverse(*at_ns));
+    sort::by_key(&mut timed, |(at_ns, _)| Reverse(*at_ns));
     let mut candidates = without_a_preemption(subject, failing)?;
     candidates.extend(timed.into_iter().map(|(_, side)| side));
 

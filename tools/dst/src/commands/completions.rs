@@ -1,6 +1,7 @@
 //! `dst completions`: a completion script that includes the names of systems and planted bugs.
 
 use anyhow::Result;
+use check::sort;
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Command};
 
@@ -35,7 +36,7 @@ that name that calls Cargo.";
 pub(crate) fn run(args: &CompletionsArgs, cli: &Command, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
     let systems: Vec<String> = registry.names().map(str::to_owned).collect();
     let mut planted: Vec<String> = registry.planted_names().map(str::to_owned).collect();
-    planted.sort_unstable();
+    sort::ascending(&mut planted);
     planted.dedup();
     let mut command =
         with_values(as_installed(visible(cli)), &[("system", &systems), ("planted", &planted), ("canaries", &planted)]);

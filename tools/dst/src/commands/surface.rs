@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use check::sort;
 use clap::{Arg, Command, CommandFactory};
 
 use super::{Cli, GROUPS};
@@ -51,7 +52,7 @@ fn inconsistencies(cli: &Command) -> Vec<String> {
     let mut found = Vec::new();
     for (name, uses) in &all {
         let mut commands: Vec<&str> = uses.iter().map(|place| place.command.as_str()).collect();
-        commands.sort_unstable();
+        sort::ascending(&mut commands);
         if *name == DEFINED_BY_OTHER_TOOLS.0 && commands == DEFINED_BY_OTHER_TOOLS.1 {
             continue;
         }
@@ -97,7 +98,7 @@ fn each_command_is_in_one_group() {
     let shown = cli.get_subcommands().filter(|command| !command.is_hide_set());
     let mut all: Vec<&str> = shown.map(Command::get_name).collect();
     let mut grouped = GROUPS.map(|(_, names)| names).concat();
-    all.sort_unstable();
-    grouped.sort_unstable();
+    sort::ascending(&mut all);
+    sort::ascending(&mut grouped);
     assert_eq!(grouped, all);
 }

@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 
+use check::sort;
 use seedbed::trace::{Kind, Payload, Record};
 
 /// Records with their indexes in the run.
@@ -60,7 +61,7 @@ impl Window {
     pub(super) fn take(&mut self) -> (Vec<Record>, usize) {
         let mut earlier: Vec<_> = self.faults.drain(..).chain(self.reports.drain(..)).collect();
         earlier.extend(self.messages.take().into_iter().flatten());
-        earlier.sort_by_key(|(index, _)| *index);
+        sort::by_key(&mut earlier, |(index, _)| *index);
         let (indexes, mut records): (Vec<u64>, Vec<Record>) = earlier.into_iter().chain(self.last.drain(..)).unzip();
         let dropped = self.count as usize - records.len();
         // A cause is an index into the records, so it shifts when some are dropped.

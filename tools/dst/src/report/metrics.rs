@@ -1,5 +1,7 @@
 //! The metrics of a system as lines of text.
 
+use check::sort;
+
 use crate::analysis::metrics::{Balance, Consistency, Figures, Percentiles, Recovered};
 use crate::base::text::{count, short};
 
@@ -49,7 +51,7 @@ impl Figures {
             let measured = self.recovery.iter().filter(|(_, recovered)| recovered.time_ns.count > 0);
             let mut kinds: Vec<(&String, u64)> =
                 measured.map(|(kind, recovered)| (kind, recovered.time_ns.p99)).collect();
-            kinds.sort_by_key(|(_, p99)| std::cmp::Reverse(*p99));
+            sort::by_key(&mut kinds, |(_, p99)| std::cmp::Reverse(*p99));
             if kinds.len() > 1 {
                 let slowest = kinds.iter().take(SLOWEST).map(|(kind, p99)| format!("{kind} {}", short(*p99)));
                 line.of += &format!("; p99 of {}", slowest.collect::<Vec<_>>().join(", "));

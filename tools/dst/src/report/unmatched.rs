@@ -4,6 +4,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use check::sort;
+
 use crate::sweep::summary::Summary;
 
 /// The number of shapes that are listed without `--verbose`.
@@ -20,7 +22,7 @@ pub(crate) fn text<'a>(total: u64, shapes: impl Iterator<Item = (&'a String, &'a
         *sums.entry(shape).or_default() += replies;
     }
     let mut sums = Vec::from_iter(sums);
-    sums.sort_by_key(|(_, replies)| Reverse(*replies));
+    sort::by_key(&mut sums, |(_, replies)| Reverse(*replies));
     sums.truncate(if is_verbose { usize::MAX } else { MAX_SHAPES });
     let others = total - sums.iter().map(|(_, replies)| replies).sum::<u64>();
     if others > 0 {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
+use check::sort;
 use seedbed::{Failure, FailureKind, Report};
 use serde::{Deserialize, Serialize};
 use toolchains::test::is_test_failure;
@@ -71,12 +72,12 @@ impl Bug {
         }
 
         self.examples.extend(other.examples);
-        self.examples.sort_unstable();
+        sort::ascending(&mut self.examples);
         self.examples.truncate(EXAMPLES);
 
         if let (Some(suspects), Some(more)) = (&mut self.suspects, other.suspects) {
             suspects.extend(more);
-            suspects.sort_unstable();
+            sort::ascending(suspects);
             suspects.truncate(TRIALS);
             match (&mut self.file_systems, other.file_systems) {
                 (Some(sum), Some(more)) => sum.add(more),
@@ -94,7 +95,7 @@ impl Bug {
         }
         if other.best.kind.is_hang() {
             self.other_hangs.extend(other.other_hangs.into_iter().chain([other.best]));
-            self.other_hangs.sort_by_key(Example::cost);
+            sort::by_key(&mut self.other_hangs, Example::cost);
         }
     }
 }

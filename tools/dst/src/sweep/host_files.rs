@@ -5,6 +5,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use check::sort;
 use seedbed::Report;
 use seedbed::host::{Executables, HostFiles};
 use serde::{Deserialize, Serialize};
@@ -35,7 +36,7 @@ impl Aspect {
             }
             Aspect::Entries => {
                 let mut names = Vec::from_iter(fs::read_dir(path).ok()?.flatten().map(|entry| entry.file_name()));
-                names.sort_unstable();
+                sort::ascending(&mut names);
                 format!("{names:?}")
             }
         })

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
+use check::sort;
 use seedbed::Counters;
 use seedbed::fault::Fault;
 use seedbed::host::ReachedCode;
@@ -274,7 +275,7 @@ impl Summary {
 
         let mut bugs: Vec<_> = totals.bugs.by_identity.into_iter().collect();
         // A test that fails only after another one probably has the same cause, so it is listed last.
-        bugs.sort_by_key(|(_, bug)| (bug.best.is_later, bug.best.scenario, bug.best.seed));
+        sort::by_key(&mut bugs, |(_, bug)| (bug.best.is_later, bug.best.scenario, bug.best.seed));
         let failures = bugs.into_iter().map(|((system, identity), bug)| {
             let repeats = !totals.unrepeated.contains(&(bug.best.scenario, bug.best.seed));
             failure(system, identity, bug, repeats, swept)

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::AddAssign;
 use std::time::Duration;
 
+use check::sort;
 use seedbed::Outcome;
 use seedbed::host::ReachedCode;
 use seedbed::metric::Metrics;
@@ -301,7 +302,7 @@ impl RunErrors {
     fn add(&mut self, other: RunErrors) {
         self.count += other.count;
         self.first.extend(other.first);
-        self.first.sort_by_key(RunError::sort_key);
+        sort::by_key(&mut self.first, RunError::sort_key);
         self.first.truncate(KEPT);
     }
 }

@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Error, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
+use check::sort;
 use flate2::bufread::MultiGzDecoder;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -95,7 +96,7 @@ impl Store {
                     }
                     // Of the variants of an image, the lowest needs the fewest features of the processor.
                     let variant = |it: &Descriptor| it.platform.as_ref().and_then(|platform| platform.variant.clone());
-                    manifests.sort_by_key(|it| (it.annotations.get(TAG).cloned(), variant(it)));
+                    sort::by_key(&mut manifests, |it| (it.annotations.get(TAG).cloned(), variant(it)));
                     manifests.dedup_by(|it, lower| {
                         variant(it) > variant(lower) && it.annotations.get(TAG) == lower.annotations.get(TAG)
                     });

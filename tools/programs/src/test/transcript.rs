@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use check::sort;
 use regex_lite::Regex;
 use toolchains::test::output::{OutputPart, OutputParts};
 use toolchains::test::runner::{GoState, Runner, go_event};
@@ -169,7 +170,7 @@ impl Transcript {
     /// The run as one bug, as after a panic.
     pub(super) fn whole(&self) -> Bug {
         let mut sections = Vec::from_iter(self.sections.values());
-        sections.sort_by_key(|section| section.latest);
+        sort::by_key(&mut sections, |section| section.latest);
         let output = join(sections[sections.len().saturating_sub(MAX_SECTIONS)..].iter().copied());
         Bug { place: self.panic.clone().or_else(|| self.exception.clone()), test: None, output }
     }

@@ -72,6 +72,7 @@ use std::task::Poll;
 use crate::devices::disk::{DIRECTORY_MODE, Follow, Rename, path};
 pub use crate::devices::disk::{DiskConfig, DiskPatch, FileSystem, Loss, Metadata};
 use crate::world::{self, World};
+use check::sort;
 use names::find;
 
 /// Runs `op` on the running node's disk. An operation of a crashed node has no effect and never completes.
@@ -209,7 +210,7 @@ pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<Vec<String>> {
         let disk = world.disk();
         let names = disk.namespace().entries(dir).map(|(name, _)| name).filter(|name| !matches!(*name, "." | ".."));
         let mut names: Vec<String> = names.map(str::to_owned).collect();
-        names.sort_unstable_by_key(|name| disk.rank(dir, name));
+        sort::by_key(&mut names, |name| disk.rank(dir, name));
         Ok(names)
     })
     .await

@@ -51,7 +51,7 @@ impl Frame {
 
 /// Encodes a frame with a body.
 pub(super) fn encode<T: Serialize>(frame: Frame, body: &T) -> Result<Vec<u8>, CodecError> {
-    let bytes = codec::with_scratch(|out| {
+    let bytes = codec::with_scratch(&mut |out| {
         frame.write(out);
         codec::encode_into(out, body)
     })?;

@@ -129,9 +129,12 @@ where
     let shared = Rc::new(RefCell::new(Shared { result: None, finished: false, waiter: None }));
     let completion = Completion(shared.clone());
     let future = Box::pin(Spawned { future: Some(future), completion });
-    let place = Location::caller();
-    let task = world::with(|world| world.kernel.spawn(future, place));
-    JoinHandle { task, shared }
+    JoinHandle { task: spawn_boxed(future, Location::caller()), shared }
+}
+
+/// The part of [`spawn`] that need not be compiled for each future.
+fn spawn_boxed(future: Pin<Box<dyn Future<Output = ()>>>, place: &'static Location<'static>) -> Option<TaskId> {
+    world::with(|world| world.kernel.spawn(future, place))
 }
 
 impl<T> JoinHandle<T> {

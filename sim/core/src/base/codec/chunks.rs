@@ -81,7 +81,7 @@ impl<'a, T: Serialize + ?Sized> Chunks<'a, T> {
             }
         };
         let chunk = if self.encoded == 0 {
-            with_scratch(encode)?
+            with_scratch(&mut encode)?
         } else {
             // Extra capacity for the last element, which exceeds the length: otherwise the buffer would double.
             let mut chunk = Vec::with_capacity(max_len + max_len / 8);

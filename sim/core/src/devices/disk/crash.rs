@@ -15,6 +15,8 @@
 //!
 //! The outcome is drawn first and applied separately, so crashes and crash states share one decision.
 
+use check::sort;
+
 use super::content::{Content, Damage};
 use super::draws::{CrashDraws, Mode, Subject};
 use super::lengths::{At, LengthAt};
@@ -123,7 +125,7 @@ impl Content {
                 sectors.push((sector, block, origin));
             }
         }
-        writes.sort_unstable();
+        sort::ascending(&mut writes);
         counts.torn = writes
             .chunk_by(|a, b| a.0 == b.0)
             .filter(|write| write.iter().any(|(_, kept)| *kept) && write.iter().any(|(_, kept)| !*kept))

@@ -16,6 +16,8 @@ pub use lookup::{Dentry, Follow};
 pub(crate) use operations::DIRECTORY_MODE;
 pub use operations::Rename;
 
+use check::sort;
+
 use super::changes::{Change, Changes, DirNo, Entry, EntryUpdate};
 use super::inode::Inode;
 use super::metadata::{Attributes, S_IFDIR};
@@ -441,7 +443,7 @@ fn walk<'a>(entries: impl Fn(DirNo) -> Option<&'a Entries>) -> Tree<Rc<Inode>> {
         }
         directories.extend((dir != ROOT).then_some(above));
     }
-    files.sort_by(|a, b| a.0.cmp(&b.0));
-    directories.sort();
+    sort::by(&mut files, |a, b| a.0.cmp(&b.0));
+    sort::ascending(&mut directories);
     Tree { files, directories }
 }

@@ -6,6 +6,8 @@
 
 use std::collections::BTreeSet;
 
+use check::sort;
+
 use super::content::Content;
 use super::crash::Origin;
 use super::draws::{CrashDraws, Mode, Subject, split};
@@ -113,7 +115,7 @@ impl FileAtCrash<'_> {
     /// The sequence numbers at which a page had a version between its durable and its cached one, in order.
     fn earlier_moments(&self, page: &[SectorAtCrash]) -> Vec<u64> {
         let mut moments: Vec<u64> = page.iter().flat_map(|at| at.versions().map(Which::seq)).collect();
-        moments.sort_unstable();
+        sort::ascending(&mut moments);
         moments.dedup();
         let cached = page.iter().filter(|at| at.shadow.dirty).map(|at| at.shadow.seq).max();
         let is_truncated = page.iter().any(|at| !at.shadow.is_cached());

@@ -7,6 +7,7 @@
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 
+use check::sort;
 use seedbed_core::base::NodeId;
 use seedbed_core::base::seed::{Key, Purpose, Seed};
 use seedbed_core::devices::disk::Disk;
@@ -275,7 +276,7 @@ impl Points {
         if !is_sound {
             images.clear();
         }
-        images.sort_by_key(|Image { loss, .. }| (loss.point, !loss.is_state(), loss.number));
+        sort::by_key(&mut images, |Image { loss, .. }| (loss.point, !loss.is_state(), loss.number));
         (images, enumeration)
     }
 }

@@ -1,5 +1,6 @@
 //! The fault budget rejects faults whose damage would not be a bug of the system.
 
+use check::sort;
 use seedbed_core::base::NodeId;
 use seedbed_core::base::collections::Map;
 use seedbed_core::fault::{Fault, SystemHooks};
@@ -74,7 +75,7 @@ impl Injector {
 pub(super) fn disabled_by(fault: &Fault<Vec<NodeId>>) -> Vec<NodeId> {
     let mut sides = fault.targets();
     if sides.len() > 1 {
-        sides.sort_by_key(|side| side.len());
+        sort::by_key(&mut sides, |side| side.len());
         sides.pop();
     }
     sides.into_iter().flatten().copied().collect()

@@ -1,5 +1,6 @@
 //! The targets of a fault: the names in a scenario become nodes when the fault fires.
 
+use check::sort;
 use seedbed_core::base::NodeId;
 use seedbed_core::base::collections::Set;
 use seedbed_core::base::seed::Draw;
@@ -148,12 +149,12 @@ impl Injector {
                 let zones: Vec<u16> = self.roster.zones().into_iter().collect();
                 let picked = pick(zones, *count, draw).into_iter();
                 let mut nodes: Vec<NodeId> = picked.flat_map(|zone| self.roster.in_zone(zone)).map(id).collect();
-                nodes.sort_unstable();
+                sort::ascending(&mut nodes);
                 nodes
             }
             Target::Random { count, of } => {
                 let mut picked = pick(self.resolve_one(of, taken, about, draw), *count, draw);
-                picked.sort_unstable();
+                sort::ascending(&mut picked);
                 picked
             }
         }

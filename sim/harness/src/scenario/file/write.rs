@@ -5,6 +5,7 @@
 
 use std::fmt::{self, Display, Formatter};
 
+use check::sort;
 use seedbed_core::base::{Phase, Time};
 use serde::{Serialize, Serializer};
 use toml::ser::ValueSerializer;
@@ -156,7 +157,7 @@ impl Serialize for TargetFirst<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Value::Table(table) = self.0 else { return self.0.serialize(serializer) };
         let mut entries: Vec<_> = table.iter().map(|(key, value)| (key, TargetFirst(value))).collect();
-        entries.sort_by_key(|(key, _)| LEADING_ARGUMENTS.iter().position(|it| it == key).unwrap_or(usize::MAX));
+        sort::by_key(&mut entries, |(key, _)| LEADING_ARGUMENTS.iter().position(|it| it == key).unwrap_or(usize::MAX));
         serializer.collect_map(entries)
     }
 }
@@ -176,7 +177,7 @@ fn add_expectations(blocks: &mut Vec<String>, expect: &Expect) {
 fn add_system_table(blocks: &mut Vec<String>, header: &str, path: &[&str], table: &Table) {
     let mut entries = Vec::new();
     add_entries(&mut entries, "", table, path.len() > 2);
-    entries.sort_by_key(|(key, _)| key != "name");
+    sort::by_key(&mut entries, |(key, _)| key != "name");
     let has_header = |value: &Value| match value {
         Value::Table(inner) => !inner.is_empty() && !is_draw(inner) && (path.len() == 1 || is_long(value)),
         Value::Array(elements) => elements.iter().all(Value::is_table) && is_long(value),

@@ -4,6 +4,7 @@ use seedbed_core::base::Phase;
 use toml::Value;
 
 use super::{Generator, Subject};
+use crate::document::from_toml;
 use crate::scenario::plan::WorkloadTable;
 use crate::scenario::target::Targets;
 
@@ -40,7 +41,7 @@ impl Subject<'_> {
     /// The roles in which every node survives a power loss.
     fn roles_surviving_power_loss(&self) -> Vec<&str> {
         let target = self.nodes_of(&self.swarm.crashes, false);
-        let Some(Ok(target)) = target.map(|target| Value::from(target).try_into::<Targets>()) else {
+        let Some(Ok(target)) = target.map(from_toml::<Targets>) else {
             return Vec::new();
         };
         let survives = |role: &&str| self.nodes.iter().all(|node| node.role != *role || target.names(node));

@@ -36,6 +36,7 @@ use super::draw::{Choices, Draws};
 use super::error::{Diagnostic, suggest};
 use super::locate::value_at;
 use super::target::Target;
+use crate::document::from_toml;
 use crate::document::{self, Table};
 use crate::system::{Affected, Description, DynSystem, Instance, NodeSpec, Swarm};
 
@@ -98,7 +99,7 @@ impl<'a> Generator<'a> {
         }
         declared.extend(given);
         let Swarm { failpoints, workloads, .. } = instance.swarm().clone();
-        let swarm = Swarm { failpoints, workloads, ..declared.try_into().ok()? };
+        let swarm = Swarm { failpoints, workloads, ..from_toml(declared).ok()? };
         let timers = timers::of(swarm.timeout, &instance.params());
         let mut subject = Subject { description, instance: instance.as_ref(), nodes: instance.nodes(), swarm, timers };
         self.validate(&subject)?;

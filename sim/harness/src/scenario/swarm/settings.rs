@@ -3,6 +3,7 @@
 //! Independent draws may contradict each other. Only the system knows its constraints, so it is asked about each drawn
 //! value, and a key whose value it refuses keeps its default.
 
+use check::sort;
 use schemars::Schema;
 use serde_json::Value as Json;
 use toml::{Table, Value};
@@ -39,7 +40,7 @@ impl Generator<'_> {
     ) -> Table {
         let mut pending = Vec::new();
         self.draw_changes(path, &[], schema.as_value(), &mut pending);
-        pending.sort_by_key(|change| change.rank);
+        sort::by_key(&mut pending, |change| change.rank);
         let mut table = given.clone();
         // One accepted value can make room for another that was refused before.
         let mut waiting = usize::MAX;

@@ -5,6 +5,7 @@
 use std::ops::ControlFlow;
 
 use anyhow::{Context, Result};
+use check::sort;
 use seedbed::{Failure, Scenario};
 
 use super::values::without_each;
@@ -60,7 +61,7 @@ pub(crate) fn needed<'a>(subject: &Subject<'a>, failing: &FailingRun, batch: &Ba
     let mut planted = subject.planted.clone();
     let mut innocent = Vec::new();
     let mut last = original.clone();
-    planted.sort_unstable();
+    sort::ascending(&mut planted);
     planted.dedup();
     while !planted.is_empty() {
         // Each round tries every bug alone, and all bugs but one. With two bugs, these are the same sets.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use check::sort;
 use seedbed::probe::{PROBES, Probe, ProbeKind};
 use seedbed::scenario::{Diagnostic, ScenarioError, Source, suggest};
 use seedbed::system::PlantedInfo;
@@ -31,7 +32,7 @@ fn undeclared(probes: &[Probe], declared: &[&str]) -> Vec<Diagnostic> {
         probes.iter().filter(|site| site.kind == ProbeKind::Planted).partition(|site| declared.contains(&site.name));
     let here: BTreeSet<&str> = known.into_iter().map(crate_of).collect();
     let mut wrong: Vec<&Probe> = unknown.into_iter().filter(|site| here.contains(crate_of(site))).collect();
-    wrong.sort_by_key(|site| (site.file, site.line));
+    sort::by_key(&mut wrong, |site| (site.file, site.line));
     let problem = |Probe { name, file, line, .. }: &Probe| {
         let title = format!("no system declares the planted bug `{name}` at {file}:{line}");
         Diagnostic::error(title).help(suggest(name, "planted bugs", declared.iter().copied()))

@@ -1,5 +1,6 @@
 //! Records the partitions of a run, and assigns each operation to the time before, during or after a partition.
 
+use check::sort;
 use seedbed::history::Line;
 use seedbed::trace::{Fault, FaultClass, Payload};
 
@@ -58,7 +59,7 @@ fn clients(partition: &Fault, client: &str, history: &[Line]) -> Vec<String> {
     let side = partition.targets.iter().find(|side| side.iter().any(|node| node == client));
     let mut clients = side.cloned().unwrap_or_default();
     clients.retain(|node| history.iter().any(|line| line.node == *node));
-    clients.sort();
+    sort::ascending(&mut clients);
     clients
 }
 

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use check::sort;
 use seedbed::boundary::{Consumer, Profile};
 use seedbed::{Phase, Stamp};
 
@@ -48,13 +49,13 @@ fn shares(profile: &Profile, total: Duration) -> String {
             }
         }
     }
-    calls.sort_by_key(|(time, _)| Reverse(*time));
+    sort::by_key(&mut calls, |(time, _)| Reverse(*time));
     calls.truncate(MAX_NAMED);
     let calls = percentages(&calls, total);
     let label = if calls.is_empty() { "the simulator".into() } else { format!("the simulator ({calls})") };
     consumers.push((simulator, label));
 
-    consumers.sort_by_key(|(time, _)| Reverse(*time));
+    sort::by_key(&mut consumers, |(time, _)| Reverse(*time));
     let others = consumers.iter().skip(MAX_NAMED).map(|(time, _)| *time).sum();
     consumers.truncate(MAX_NAMED);
     consumers.push((others, "others".to_owned()));

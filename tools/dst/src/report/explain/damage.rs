@@ -3,6 +3,7 @@
 //! A check fails at the read that reveals a loss, which may be the last operation of the run. The cause is usually near
 //! the writes, so the narrative and the page focus on them.
 
+use check::sort;
 use seedbed::check::{Details, Invocation};
 use seedbed::history::Line;
 use seedbed::trace::Payload;
@@ -28,7 +29,7 @@ impl Damage {
         let (missed, history) = (failure.missed()?, run.report.history.as_deref()?);
         // A checker treats an initial value as a write, but no client has made it, so it is not found in the history.
         let mut writes: Vec<usize> = missed.writes.iter().filter_map(|write| find(history, *write)).collect();
-        writes.sort_unstable();
+        sort::ascending(&mut writes);
         writes.dedup();
         let records = run.records.iter().take_while(|record| record.at_ns <= failure.at_ns);
         let faults = records.filter(|record| matches!(record.payload, Payload::Fault(_)));

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use check::sort;
 use seedbed::Stamp;
 use seedbed::trace::{Payload, Unsynced};
 
@@ -42,7 +43,7 @@ pub(super) fn of(run: &Recording) -> Vec<Crash<'_>> {
     let write = Damage::of(run).and_then(|damage| run.report.history.as_ref()?.get(damage.nearest));
     let is_of_write = |at: u64| write.is_some_and(|write| write.invoked_ns <= at && Some(at) <= write.ended_ns);
     for crash in &mut crashes {
-        crash.losses.sort_by_key(|(_, lost)| match lost {
+        sort::by_key(&mut crash.losses, |(_, lost)| match lost {
             Unsynced::Data { bytes, written_ns, .. } => Reverse((is_of_write(*written_ns), *bytes)),
             Unsynced::Name { .. } => Reverse((false, 0)),
         });

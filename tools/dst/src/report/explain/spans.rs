@@ -1,6 +1,7 @@
 //! Derives intervals from the events of a run: how long each fault lasted, and when a node was down, paused or in a
 //! role.
 
+use check::sort;
 use seedbed::trace::{Data, Down, Event, Fault, FaultClass, Payload};
 use serde::Serialize;
 
@@ -109,7 +110,7 @@ pub(crate) fn of(run: &Recording) -> Vec<Span> {
         }
     }
     spans.extend(pauses(run, &spans));
-    spans.sort_by_key(|span| span.event);
+    sort::by_key(&mut spans, |span| span.event);
     spans
 }
 

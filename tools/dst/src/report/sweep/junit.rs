@@ -10,6 +10,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use check::sort;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 
 use super::{at, attachments};
@@ -43,7 +44,7 @@ const ATTACHMENT: &str = "[[ATTACHMENT|";
 pub(super) fn report(summary: &Summary) -> Result<String> {
     let mut cases: Vec<(&str, TestCase)> =
         summary.scenarios.iter().map(|row| (row.system.as_str(), scenario_case(row, summary))).collect();
-    cases.sort_by_key(|(system, _)| *system);
+    sort::by_key(&mut cases, |(system, _)| *system);
     let verdict = summary.verdict();
     // Any other verdict takes precedence over `NotFound`. A planted bug that is missing then does not count.
     if matches!(verdict, SweepVerdict::Pass | SweepVerdict::NotFound | SweepVerdict::Drifted) {

@@ -5,6 +5,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
+use check::sort;
+
 use crate::sweep::code_coverage::ExecutableCoverage;
 
 /// The record of one source file.
@@ -53,7 +55,7 @@ impl Record<'_> {
         writeln!(text, "FNF:{}\nFNH:{entered}", functions.len())?;
 
         // A line counts as reached if any executable has reached it.
-        self.lines.sort_unstable();
+        sort::ascending(&mut self.lines);
         let (mut found, mut hit) = (0, 0);
         for copies in self.lines.chunk_by(|(line, _), (next, _)| line == next) {
             let (line, _) = copies[0];

@@ -1,5 +1,7 @@
 //! Charts over commits, as inline SVG. A commit is one unit wide, and the page stretches each chart to its place.
 
+use check::sort;
+
 use super::words;
 use crate::report::explain::linearization::escaped;
 use crate::sweep::trends::bugs::Mark;
@@ -70,7 +72,7 @@ impl Series {
         let mut shapes = format!(r#"{area}<polyline points="{}"/>"#, line.trim_end());
         if points.len() > MAX_DOTS {
             let last = points[points.len() - 1];
-            points.sort_by(|(_, a), (_, b)| a.total_cmp(b));
+            sort::by(&mut points, |(_, a), (_, b)| a.total_cmp(b));
             points = vec![points[0], points[points.len() - 1], last];
         }
         for (at, value) in points {

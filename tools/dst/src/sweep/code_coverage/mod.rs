@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::ops::AddAssign;
 use std::path::PathBuf;
 
+use check::sort;
 use seedbed::host::{CodeMap, MappedFunction, ReachedBlocks, SourceFile};
 use serde::Serialize;
 
@@ -152,8 +153,8 @@ impl ExecutableCoverage {
         for file in &by_file {
             lines += file.lines;
         }
-        by_file.sort_by(|one, other| one.group.name.cmp(&other.group.name));
-        by_function.sort_by(|one, other| one.name.cmp(&other.name));
+        sort::by(&mut by_file, |one, other| one.group.name.cmp(&other.group.name));
+        sort::by(&mut by_function, |one, other| one.name.cmp(&other.name));
         ExecutableCoverage {
             name,
             path: reached.path.clone(),

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use check::sort;
+
 use super::listener::{Gauge, Listener};
 use crate::base::stop::Stop;
 use crate::base::text;
@@ -178,7 +180,7 @@ impl Follower<'_> {
         // Only the whole totals name the bugs, so they are loaded for shards that have new failures.
         let not_passed = |seen: &Seen| seen.counts.runs - seen.counts.passed;
         let mut failing: Vec<&mut Seen> = self.all.iter_mut().filter(|seen| not_passed(seen) > seen.shown).collect();
-        failing.sort_by_key(|seen| seen.shown);
+        sort::by_key(&mut failing, |seen| seen.shown);
         for seen in failing.into_iter().take(LOADS) {
             seen.shown = not_passed(seen);
             let Ok(State::Partial(totals) | State::Ended(totals)) = self.directory.load(seen.index) else { continue };

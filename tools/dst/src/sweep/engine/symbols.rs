@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
+use check::sort;
 use seedbed::host::{CodeMap, Executables};
 
 use crate::catalog::programs;
@@ -39,7 +40,7 @@ pub(super) fn add_code_coverage(summary: &mut Summary, definition: &Definition, 
             }
         }
     }
-    all.sort_by(|one, other| one.path.cmp(&other.path));
+    sort::by(all, |one, other| one.path.cmp(&other.path));
 }
 
 /// Loads the map of an executable from the store, or else reads it from the executable.

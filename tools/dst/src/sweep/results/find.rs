@@ -6,6 +6,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
+use check::sort;
 
 use super::{DEFINITION, SWEEPS, SweepDirectory, prefix};
 use crate::base::build::{Build, Revision};
@@ -31,7 +32,7 @@ pub(crate) fn all(results: &Path) -> Result<Vec<PathBuf>> {
         BadInput::error(title, "specify the directory that was passed to `cargo dst sweep --results`")
     })?;
     paths.retain(|path| path.join(DEFINITION).exists());
-    paths.sort();
+    sort::ascending(&mut paths);
     Ok(paths)
 }
 

@@ -7,6 +7,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use anyhow::Result;
+use check::sort;
 use seedbed::scenario::KNOWN;
 
 use super::{SweepDirectory, find};
@@ -97,7 +98,7 @@ fn systems(summary: &Summary) -> BTreeMap<String, System> {
     // Several failures may share a signature. The first one provides the replay command and the explanation, so the
     // reproducible ones come first, and among them the shortest.
     let mut failures: Vec<_> = summary.failures.iter().collect();
-    failures.sort_by_key(|failure| (!failure.repeats, failure.events));
+    sort::by_key(&mut failures, |failure| (!failure.repeats, failure.events));
     for (index, failure) in failures.into_iter().enumerate() {
         let bytes = if index < EXPLAINED { text::EXCERPT_BYTES } else { SHORT_BYTES };
         let bugs = &mut systems.entry(failure.system.clone()).or_default().bugs;
@@ -153,7 +154,7 @@ fn read_all(directory: &Path, warnings: &mut Vec<String>) -> BTreeMap<String, Re
         }
         Vec::new()
     });
-    files.sort();
+    sort::ascending(&mut files);
     let mut records = BTreeMap::new();
     for file in files.iter().filter(|file| file.extension().is_some_and(|extension| extension == "json")) {
         match read(file) {

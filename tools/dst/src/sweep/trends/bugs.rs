@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use check::sort;
 use serde::Serialize;
 
 use super::commits::{Commit, CommitId};
@@ -109,7 +110,7 @@ pub(crate) fn all(commits: &[Commit]) -> Vec<Bug> {
     }
     let mut bugs: Vec<Bug> =
         sightings.into_iter().map(|(name, sightings)| derive_bug(commits, name, &sightings)).collect();
-    bugs.sort_by_key(|bug| (bug.state, std::cmp::Reverse(bug.last_commit.index)));
+    sort::by_key(&mut bugs, |bug| (bug.state, std::cmp::Reverse(bug.last_commit.index)));
     bugs
 }
 
@@ -213,7 +214,7 @@ impl<'a> Track<'a> {
                 track.swept.push(Swept { at, sample, hash: scenario.hash });
             }
         }
-        track.swept.sort_by_key(|swept| swept.sample.seeds.start);
+        sort::by_key(&mut track.swept, |swept| swept.sample.seeds.start);
         track
     }
 

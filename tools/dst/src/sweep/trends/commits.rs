@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use check::sort;
 use serde::Serialize;
 
 use super::record::{Metrics, Record, System};
@@ -31,7 +32,7 @@ pub(crate) struct CommitId {
 
 /// Groups the records by commit, the oldest first.
 pub(crate) fn ordered(mut records: Vec<Record>) -> Vec<Commit> {
-    records.sort_by(|a, b| (a.began_ms, &a.sweep).cmp(&(b.began_ms, &b.sweep)));
+    sort::by(&mut records, |a, b| (a.began_ms, &a.sweep).cmp(&(b.began_ms, &b.sweep)));
     let mut groups: BTreeMap<_, Vec<Record>> = BTreeMap::new();
     for record in records {
         let build = (!record.revision.is_clean()).then(|| record.executable.clone());

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use check::sort;
 use serde::Serialize;
 
 use super::commits::Commit;
@@ -79,7 +80,7 @@ pub(crate) fn scenarios(commits: &[Commit]) -> Vec<Idle> {
             idle.push(Idle { scenario: (*path).to_owned(), reason, runs: sum.runs, situations: sum.situations });
         }
     }
-    idle.sort_by_key(|idle| (idle.reason, idle.situations));
+    sort::by_key(&mut idle, |idle| (idle.reason, idle.situations));
     idle
 }
 

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use check::sort;
+
 use super::{Change, DirNo, EntryUpdate, Namespace, ROOT};
 use crate::trace::Unsynced;
 
@@ -14,7 +16,7 @@ impl Namespace {
 
     fn describe(&self, change: &Change) -> Option<Unsynced> {
         let mut sets: Vec<&EntryUpdate> = change.sets.iter().collect();
-        sets.sort_by_key(|set| set.value.is_some());
+        sort::by_key(&mut sets, |set| set.value.is_some());
         let operation = match sets.iter().map(|set| set.value.is_some()).collect::<Vec<_>>()[..] {
             [true] if change.is_creation => "creation",
             [true] => "link",

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use check::sort;
 use seedbed::scenario::{FaultEntry, WorkloadEntry};
 use seedbed::system::NodeSpec;
 use toml::{Table, Value};
@@ -78,7 +79,7 @@ fn lowered(table: &Table, complete: &Table) -> Vec<Table> {
 fn lower(count: i64) -> Vec<i64> {
     let mut all = vec![0, 1, 2, 3, count / 2, count - 1];
     all.retain(|fewer| (0..count).contains(fewer));
-    all.sort_unstable();
+    sort::ascending(&mut all);
     all.dedup();
     all
 }

@@ -1,5 +1,6 @@
 //! The passes that reduce the work of a run: they remove workloads, limit operations, and shorten the main phase.
 
+use check::sort;
 use seedbed::scenario::RunTable;
 use seedbed::{Report, Time};
 use toml::Value;
@@ -57,7 +58,7 @@ pub(super) fn omitted_operations(case: &Case, context: &Context<'_>) -> Vec<Case
         let kept = Vec::from_iter(positions.filter(|position| !omitted.contains(position)));
         for chunk in halvings(kept.len().div_ceil(2).max(1)).flat_map(|size| kept.chunks(size)) {
             let mut omitted = [&omitted, chunk].concat();
-            omitted.sort_by_key(Value::as_integer);
+            sort::by_key(&mut omitted, Value::as_integer);
             let mut args = workload.args.clone();
             args.insert("omit".to_owned(), omitted.into());
             if instance.workload_args(&workload.name, args.clone()).is_err() {

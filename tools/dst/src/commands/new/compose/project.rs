@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Result;
+use check::sort;
 use regex_lite::Regex;
 use seedbed::Time;
 use serde::Deserialize;
@@ -197,7 +198,7 @@ fn normalize(file: &Path) -> Result<String> {
     // Compose only warns, and takes an empty string.
     let warning = Regex::new(r#"(\w+)\\?" variable is not set"#).expect("the pattern is valid");
     let mut unset = Vec::from_iter(warning.captures_iter(&messages).map(|found| found[1].to_owned()));
-    unset.sort_unstable();
+    sort::ascending(&mut unset);
     unset.dedup();
     if !unset.is_empty() {
         let title = format!("`{}` uses variables that are not set: {}", file.display(), unset.join(", "));

@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use check::sort;
 use seedbed::Failure;
 use seedbed::trace::{Kind, Payload, Record};
 
@@ -165,7 +166,7 @@ impl<'f> Application<'f> {
     pub(super) fn faults(&self, interaction: &Interaction) -> Vec<Group> {
         let (run, mut faults) = (self.facts.run, Vec::from_iter(self.facts.faults()));
         let at_ns = run.records[interaction.events.start].at_ns;
-        faults.sort_by_key(|it| (it.from == it.to, it.distance(at_ns)));
+        sort::by_key(&mut faults, |it| (it.from == it.to, it.distance(at_ns)));
         singletons(faults.iter().map(|fault| fault.event))
     }
 

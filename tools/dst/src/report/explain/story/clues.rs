@@ -3,6 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use check::sort;
+
 use super::calls::Call;
 use crate::base::text;
 
@@ -24,7 +26,7 @@ impl Clues {
             let is_clue = *ends.last()? >= since || word.contains(char::is_numeric);
             is_clue.then(|| (word.to_owned(), word.len().min(12) * (2 * calls.len() / ends.len()).ilog2() as usize))
         }));
-        clues.sort_by_key(|(_, weight)| Reverse(*weight));
+        sort::by_key(&mut clues, |(_, weight)| Reverse(*weight));
         Clues(clues)
     }
 

@@ -4,6 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use check::sort;
 use seedbed::trace::{Kind, Message};
 
 use super::facts::Facts;
@@ -47,7 +48,7 @@ pub(super) fn fates(facts: &Facts<'_>) -> BTreeMap<usize, Fate> {
     let arrivals = Vec::from_iter(arrivals.filter(|(sent, event, _)| !is_refused(*sent, *event)));
     let latency = |sent: usize, arrived: usize| records[arrived].at_ns - records[sent].at_ns;
     let mut latencies = Vec::from_iter(arrivals.iter().map(|(sent, arrived, _)| latency(*sent, *arrived)));
-    latencies.sort_unstable();
+    sort::ascending(&mut latencies);
     let median = latencies.get(latencies.len() / 2).copied().unwrap_or_default();
 
     // The messages that each link has delivered so far, by the events of their sending.

@@ -4,6 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use check::sort;
 use seedbed::Mutation;
 use seedbed::trace::{Down, Kind, Payload, Record, Unsynced};
 
@@ -17,7 +18,7 @@ pub(super) const MAX_FAULTS: usize = 20;
 /// The faults, those nearest to the damage first.
 pub(super) fn injected(facts: &Facts<'_>) -> Vec<Group> {
     let mut faults = Vec::from_iter(facts.faults());
-    faults.sort_by_key(|span| span.distance(facts.damaged_ns()));
+    sort::by_key(&mut faults, |span| span.distance(facts.damaged_ns()));
     singletons(faults.iter().take(MAX_FAULTS).map(|span| span.event))
 }
 
@@ -49,7 +50,7 @@ fn requests(facts: &Facts<'_>, fault: usize) -> Vec<usize> {
     // Keep the last of equal requests, which is the one that has reached the right server.
     let last = BTreeMap::from_iter(effects.into_iter().filter_map(|event| Some((&sent(event)?.content, event))));
     let mut last = Vec::from_iter(last);
-    last.sort_by_key(|(content, _)| Reverse(content.len()));
+    sort::by_key(&mut last, |(content, _)| Reverse(content.len()));
     last.into_iter().map(|(_, event)| event).collect()
 }
 
@@ -70,7 +71,7 @@ pub(super) fn consequences(facts: &Facts<'_>) -> Vec<Group> {
     };
     let mut inside = Vec::from_iter(facts.events(|it| kind(it).is_some()).filter(|it| !summaries.contains(it)));
     // Those of the failing node come first.
-    inside.sort_by_key(|event| records[*event].node.as_deref() != facts.node);
+    sort::by_key(&mut inside, |event| records[*event].node.as_deref() != facts.node);
     interleave(&[lost_files(facts, crashes), group_by(inside, |&event| kind(&records[event]))], MAX_FAULTS)
 }
 
@@ -78,7 +79,7 @@ pub(super) fn consequences(facts: &Facts<'_>) -> Vec<Group> {
 /// nodes of a cluster often lose the same files, which then share a sentence.
 fn lost_files(facts: &Facts<'_>, mut crashes: Vec<losses::Crash<'_>>) -> Vec<Group> {
     let damaged_ns = facts.damaged_ns();
-    crashes.sort_by_key(|crash| (crash.at_ns < damaged_ns, crash.at_ns.abs_diff(damaged_ns)));
+    sort::by_key(&mut crashes, |crash| (crash.at_ns < damaged_ns, crash.at_ns.abs_diff(damaged_ns)));
     let of_nodes = group_by(crashes, |crash| crash.node);
     let losses =
         Vec::from_iter(of_nodes.iter().map(|crashes| crashes[0].losses.iter().map(|(event, _)| *event).collect()));

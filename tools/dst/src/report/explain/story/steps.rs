@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use check::sort;
 use seedbed::trace::{Kind, Record};
 
 use super::facts::Facts;
@@ -57,7 +58,7 @@ pub(super) fn chain(facts: &Facts<'_>) -> Vec<Group> {
 pub(super) fn reactions(facts: &Facts<'_>) -> Vec<Group> {
     let events = facts.events(|record| record.kind == Kind::Event && is_step(facts, record));
     let mut by_name = group_by(events, |&event| facts.run.records[event].event().map(|it| &it.name));
-    by_name.sort_by_key(Vec::len);
+    sort::by_key(&mut by_name, Vec::len);
     let is_later = |event: &usize| facts.faults().any(|fault| fault.event < *event);
     singletons(by_name.iter().map(|events| events[0]).filter(is_later))
 }

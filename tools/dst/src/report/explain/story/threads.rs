@@ -1,6 +1,7 @@
 //! The parts of a story that concern threads: the preemptions that may have revealed a race, and the stacks of the
 //! goroutines at the failure.
 
+use check::sort;
 use seedbed::trace::{Goroutines, Payload, Preemption, Record};
 use toolchains::test::is_test_failure;
 
@@ -47,7 +48,7 @@ pub(super) fn preemptions(facts: &Facts<'_>) -> Vec<Group> {
             selected.push((preemption.away_ns, event));
         }
     }
-    selected.sort_unstable();
+    sort::ascending(&mut selected);
     singletons(selected.into_iter().rev().take(if are_few { FEW } else { LONGEST }).map(|(_, event)| event))
 }
 

@@ -3,6 +3,7 @@
 
 use std::cmp::Reverse;
 
+use check::sort;
 use comfy_table::Cell;
 use owo_colors::OwoColorize;
 
@@ -20,7 +21,7 @@ const OTHERS: usize = 4;
 pub(super) fn sections(all: &[ExecutableCoverage], width: usize, is_verbose: bool) -> Vec<String> {
     // The server is usually the executable that has run the most code.
     let mut all = Vec::from_iter(all);
-    all.sort_by_key(|executable| (executable.runtime.is_some(), Reverse(executable.blocks.reached)));
+    sort::by_key(&mut all, |executable| (executable.runtime.is_some(), Reverse(executable.blocks.reached)));
     let Some((first, others)) = all.split_first() else {
         return vec![format!("{}\n", "no code coverage: no finished run has started an executable".yellow())];
     };
@@ -85,7 +86,7 @@ fn groups(executable: &ExecutableCoverage, width: usize, is_verbose: bool) -> St
     let all = groups.len();
     if !is_verbose {
         groups.retain(|group| group.is_own && group.blocks.total > 0);
-        groups.sort_by_key(|group| Reverse(group.blocks.reached));
+        sort::by_key(&mut groups, |group| Reverse(group.blocks.reached));
         groups.truncate(GROUPS);
     }
     if groups.is_empty() {
@@ -107,7 +108,7 @@ fn never_entered(executable: &ExecutableCoverage, width: usize, is_verbose: bool
     let is_notable = |it: &FunctionCoverage| it.is_own && it.is_named == has_names;
     let is_listed = |it: &&FunctionCoverage| !it.entered && (is_verbose || is_notable(it));
     let mut functions = Vec::from_iter(executable.by_function.iter().filter(is_listed));
-    functions.sort_by_key(|function| Reverse(function.bytes));
+    sort::by_key(&mut functions, |function| Reverse(function.bytes));
     if functions.is_empty() {
         return String::new();
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use check::sort;
 use comfy_table::{Cell, Color};
 use owo_colors::OwoColorize;
 use seedbed::fault::Fault as Kind;
@@ -93,7 +94,7 @@ fn coverage(rows: &[ScenarioRow]) -> String {
     if rows.is_empty() {
         return String::new();
     }
-    rows.sort_by_key(|(_, saturation)| std::cmp::Reverse(saturation.new_seeds));
+    sort::by_key(&mut rows, |(_, saturation)| std::cmp::Reverse(saturation.new_seeds));
     let mut text = format!("{}\n", "coverage".bold());
     for (path, Saturation { situations, new_seeds }) in rows {
         let advice = if new_seeds == 0 { ": saturated, vary the scenario" } else { "" };

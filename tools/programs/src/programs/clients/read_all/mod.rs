@@ -25,6 +25,7 @@ use std::time::Duration;
 use check::recording::Function;
 use check::recording::replicas::Agreement;
 use check::recording::service::{Duty, Recovery};
+use check::sort;
 use schemars::JsonSchema;
 use seedbed::system::{Excuse, extend_quiet, note_excuse, quiet_time_left};
 use seedbed::{Client, NodeId, Time, event, select, time};
@@ -101,7 +102,7 @@ impl Examination<'_> {
         let tried = self.tried_writes();
         let mut functions = Vec::from_iter(BTreeSet::from_iter(tried.iter().map(|(_, function)| *function)));
         // Those that build on the recovered data must come before those that replace it.
-        functions.sort_by_key(|function| matches!(function, Function::Delete | Function::Write));
+        sort::by_key(&mut functions, |function| matches!(function, Function::Delete | Function::Write));
         for function in functions {
             let keys = tried.iter().filter(|(_, its)| *its == function).map(|(key, _)| key.as_str());
             self.repeat_write(function, keys).await;
