@@ -16,43 +16,40 @@ jobs:
       fail-fast: false
       matrix:
         step:
-          - format
-          - python
-          - deny
-          - lint
-          - docs
-          - book
           - test
+          - readme
+          - presets
+          - shop
+          - tutorials
+          - software
+          - bugs
+          - tables
+          - scenarios
+          - programs
+          - github
           - browser
           - gdb
           - tshark
-          - github
-          - scenarios
+          - workflows
+          - peers
+          - lint
+          - macos
+          - docs
+          - format
+          - python
+          - deny
+          - book
+          - first_sweep
           - searches
           - corners
-          - programs
+          - software_sweeps
+          - programs_presets
           - programs_clients
           - programs_lint
-          - programs_tonic
-          - programs_udp
-          - programs_sqlite
-          - programs_disk
-          - programs_redis
-          - programs_servers
           - programs_go
-          - programs_jvm
-          - programs_etcd
-          - programs_nats
-          - programs_postgres
-          - programs_nginx
-          - programs_mongodb
-          - programs_mysql
-          - programs_galera
-          - programs_dotnet
-          - programs_compose
-          - programs_shop
-          - programs_root
           - programs_runtimes
+          - programs_images
+          - programs_shop
           - programs_published
           - programs_controls
           - programs_bugs
@@ -65,9 +62,6 @@ jobs:
           - races
           - existing_tests
           - existing_go_tests
-          - workflows
-          - peers
-          - macos
           - aarch64
           - processors
           - slurm

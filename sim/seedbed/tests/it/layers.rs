@@ -1,12 +1,11 @@
 //! The directories of each part of `seedbed`, and of the system `programs`, import downwards only, and unsafe code
-//! and signal handlers stay in their places. Native systems need none of the crates for programs.
+//! and signal handlers stay in their places.
 //!
 //! The table in the `lib.rs` or `mod.rs` of a part defines its layers. A crate can import only what its manifest lists.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 const PARTS: [&str; 4] = ["loader", "core", "linux", "harness"];
 
@@ -93,33 +92,13 @@ fn the_imports_of_the_system_for_programs_point_downwards() {
     assert_eq!(upward_below(&root_file, edit), [""; 0]);
 }
 
-/// The crates for programs that Cargo compiles for a package: `PACKAGE [FLAG]...`.
-fn crates_for_programs(package: &str) -> Vec<&'static str> {
-    let mut cargo = Command::new(env!("CARGO"));
-    cargo.args(["tree", "--offline", "--edges=no-dev", "--prefix=none", "--package"]).args(package.split(' '));
-    let output = cargo.output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let tree = String::from_utf8(output.stdout).unwrap();
-    let is_compiled = |name: &&str| tree.lines().any(|line| line.split(' ').next() == Some(name));
-    ["seedbed-loader", "seedbed-linux", "seedbed-builtin", "iced-x86"].into_iter().filter(is_compiled).collect()
-}
-
-#[test]
-fn native_systems_need_no_crate_for_programs() {
-    // The tools depend on `seedbed`, and so on all its other parts.
-    for package in ["seedbed-harness --all-features", "seedbed-tools --no-default-features"] {
-        assert_eq!(crates_for_programs(package), [""; 0], "{package}");
-    }
-    assert_eq!(crates_for_programs("seedbed-tools").len(), 4);
-}
-
 #[test]
 fn only_the_boundary_the_loader_and_the_commands_handle_signals() {
     let installs = |path: &PathBuf| {
         let code = fs::read_to_string(path).unwrap();
         ["libc::sigaction(", "libc::signal(", "signal_hook::"].iter().any(|call| code.contains(call))
     };
-    let parts = PARTS.into_iter().chain(["platform", "check", "../tools/dst", "../tools/programs"]);
+    let parts = PARTS.into_iter().chain(["platform", "check", "toolchains", "../tools/dst", "../tools/programs"]);
     let places = [("core", "boundary"), ("loader", "arch"), ("../tools/dst", "base"), ("../tools/dst", "commands")];
     let places = places.map(|(part, directory)| source_directory(part).join(directory));
 

@@ -3,24 +3,30 @@
 //! | block | test |
 //! |---|---|
 //! | `console` | each `$` command is run as it is, and prints the shown lines in order; it fails if they say `FAIL` |
-//! | a command in it that runs `gdb` or a large scenario | is run only by an ignored test |
+//! | a command in it that runs `gdb`, a large scenario or an example program | is run only by an ignored test |
 //! | the same, on the pages of the course and of the shop | is run only by an ignored test, in a copy of their example |
 //! | `console shop`, in the README | is run after the page of the shop |
 //! | `toml`, `c` | is written to the file that its first line names, for later commands |
 //! | `console installed`, and a file such as `go installed` | the same, but only by an ignored test, in an empty directory |
 //! | `rust` | is an excerpt of the template of `dst new system`, or of the example programs |
 //! | `yaml` | is an excerpt of its nightly workflow |
+//! | `text` | is a diagram |
 //! | `sh` | takes too long as it is: [`crate::examples`] runs it with fewer seeds |
 //!
 //! A line `...` stands for omitted lines, and `…` for a part of a line. The word `SEED` in a command stands for the
-//! seed that the last failure has offered for a replay, and `TIME` for the time of that failure. The references are
-//! tested beside the code that they describe.
+//! seed that the last failure has offered for a replay, and `TIME` for the time of that failure. The README shows
+//! the numbers of one such run, which another build of Redis would change, so any numbers match them. The references
+//! are tested beside the code that they describe.
 
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::{files, root, scratch};
+use regex_lite::Regex;
+use tempfile::TempDir;
+
+use crate::{FIXED_DATE, files, root, scratch};
 
 const BOOK: &str = "tools/book";
 
@@ -42,51 +48,86 @@ fn every_block_is_real() {
     assert!(commands >= 20, "{commands}");
 }
 
+#[test]
+#[ignore = "needs Redis: .ci/run readme"]
+fn the_blocks_of_the_readme_are_real() {
+    assert_eq!(check_installed(&root().join("README.md"), without_numbers), 2);
+}
+
 /// The variable `DST_PAGE` selects the pages whose paths contain its value.
 #[test]
-#[ignore = "needs servers, Go, and the `dst` of a release archive in PATH: .ci/run installed"]
-fn the_blocks_of_an_installed_dst_are_real() {
+#[ignore = "needs Redis and Go: .ci/run tutorials"]
+fn tutorial_blocks_of_an_installed_dst_are_real() {
     let selected = std::env::var("DST_PAGE").unwrap_or_default();
+    let mut pages = pages();
+    pages.retain(|page| !page.ends_with("README.md") && !page.ends_with(NEW_CRATE));
+    pages.retain(|page| page.to_string_lossy().contains(&selected));
+    let commands: usize = pages.iter().map(|page| check_installed(page, str::to_owned)).sum();
+    assert!(commands >= if selected.is_empty() { 20 } else { 1 }, "{commands}");
+}
+
+#[test]
+#[ignore = "builds the simulator again: .ci/run installed"]
+fn the_blocks_of_a_new_crate_are_real() {
+    assert!(check_installed(&root().join(NEW_CRATE), str::to_owned) >= 8);
+}
+
+/// `cargo test` has built the template as an example. With the name of the template in place of the tutorial's, that
+/// program stands for `cargo dst` in the new crate.
+#[test]
+#[ignore = "sweeps 600 seeds: .ci/run tutorials"]
+fn tutorial_blocks_of_a_new_crate_are_those_of_the_template() {
+    let text = fs::read_to_string(root().join(NEW_CRATE)).unwrap().replace("my_lock", "first_lock");
+    let directory = tempfile::tempdir().unwrap();
+    let mut shell = Shell::new(directory.path(), alias_for(&example("first_lock")));
+    // The longer name moves the columns of tables.
+    shell.normalize = |line| Vec::from_iter(line.split_whitespace()).join(" ");
+    assert!(shell.check_installed_blocks(&text) >= 8);
+}
+
+/// Checks the `installed` blocks of a page in an empty directory, and returns the number of commands.
+fn check_installed(page: &Path, normalize: fn(&str) -> String) -> usize {
     // What a page installs goes to a directory of the test, and the crates that it builds share their target directory.
     let own = Path::new(env!("CARGO_TARGET_TMPDIR")).join("installed");
     let prelude = format!(
-        "unset CARGO_MANIFEST_DIR; export CARGO_INSTALL_ROOT='{}'; \
+        "export CARGO_INSTALL_ROOT='{}'; \
          export CARGO_TARGET_DIR=$CARGO_INSTALL_ROOT/target PATH=$PATH:$CARGO_INSTALL_ROOT/bin; ",
         own.display()
     );
-    let mut commands = 0;
-    for page in pages().iter().filter(|page| page.to_string_lossy().contains(&selected)) {
-        let directory = tempfile::tempdir().unwrap();
-        let mut shell = Shell::new(directory.path(), prelude.clone());
-        for (kind, body) in blocks(&fs::read_to_string(page).unwrap()) {
-            match kind.strip_suffix(INSTALLED) {
-                Some("console") => commands += shell.check_block(body),
-                Some(_) => write_file(&shell.directory, body),
-                None => {}
-            }
-        }
-    }
-    assert!(commands >= if selected.is_empty() { 20 } else { 1 }, "{commands}");
+    let directory = tempfile::tempdir().unwrap();
+    let mut shell = Shell::new(directory.path(), prelude);
+    shell.normalize = normalize;
+    shell.check_installed_blocks(&fs::read_to_string(page).unwrap())
+}
+
+fn without_numbers(line: &str) -> String {
+    Regex::new(r"\d+").unwrap().replace_all(line, "0").into_owned()
+}
+
+#[test]
+#[ignore = "builds the example programs: .ci/run tutorials"]
+fn tutorial_commands_with_example_programs_print_what_the_book_shows() {
+    check_commands(root(), |command| command.contains(APPS));
 }
 
 #[test]
 #[ignore = "needs gdb: .ci/run gdb"]
 fn gdb_prints_what_the_book_shows() {
-    check_commands(|command| command.starts_with(GDB));
+    check_commands(scratch().path(), |command| command.starts_with(GDB));
 }
 
 #[test]
 #[ignore = "a run takes seconds: .ci/run scenarios"]
 fn large_scenarios_print_what_the_book_shows() {
-    check_commands(|command| command.contains(LARGE));
+    check_commands(scratch().path(), |command| command.contains(LARGE));
 }
 
-/// Checks the selected commands of all pages, each in a directory of its own.
-fn check_commands(is_selected: fn(&str) -> bool) {
+/// Checks the selected commands of all pages in a directory.
+fn check_commands(directory: &Path, is_selected: fn(&str) -> bool) {
     let mut commands = 0;
     for text in pages().iter().map(|page| fs::read_to_string(page).unwrap()) {
         for (command, shown) in text.split("```").flat_map(steps).filter(|(command, _)| is_selected(command)) {
-            Shell::in_a_clone(scratch().path()).check(command, shown);
+            Shell::in_a_clone(directory).check(command, shown);
             commands += 1;
         }
     }
@@ -94,8 +135,8 @@ fn check_commands(is_selected: fn(&str) -> bool) {
 }
 
 #[test]
-#[ignore = "needs Go: .ci/run programs_go"]
-fn the_blocks_of_the_course_are_real() {
+#[ignore = "needs Go: .ci/run tutorials"]
+fn tutorial_blocks_of_the_course_are_real() {
     let (example, copy) = (root().join("systems/apps/go-raft"), tempfile::tempdir().unwrap());
     for file in [files(&example, "go"), vec![example.join("go.mod")]].concat() {
         fs::copy(&file, copy.path().join(file.file_name().unwrap())).unwrap();
@@ -115,21 +156,35 @@ fn the_blocks_of_the_course_are_real() {
     assert!(commands >= 5, "{commands}");
 }
 
-#[test]
-#[ignore = "needs Compose, Go, PostgreSQL and Redis: .ci/run programs_shop"]
-fn the_blocks_of_the_shop_are_real() {
-    let (example, copy) = (root().join("systems/apps/shop"), tempfile::tempdir().unwrap());
-    let mut shell = Shell::in_a_clone(copy.path());
+/// Copies the shop to a directory, and returns a shell there.
+fn shop_in(directory: &Path) -> Shell {
+    let mut shell = Shell::in_a_clone(directory);
+    let example = root().join("systems/apps/shop");
     // Someone may have followed the tutorial in the original.
     shell.check(&format!("cp -R '{}'/* . && rm -rf scenarios small.toml", example.display()), "");
+    shell
+}
+
+#[test]
+#[ignore = "needs Compose, Go, PostgreSQL and Redis: .ci/run shop"]
+fn the_blocks_of_the_shop_are_real() {
+    let copy = tempfile::tempdir().unwrap();
+    let mut shell = shop_in(copy.path());
     let text = fs::read_to_string(root().join(SHOP)).unwrap();
     let readme = fs::read_to_string(root().join("README.md")).unwrap();
     let of_readme = blocks(&readme).filter(|(kind, _)| *kind == "console shop");
     let consoles = blocks(&text).filter(|(kind, _)| *kind == "console").chain(of_readme);
     let commands: usize = consoles.map(|(_, body)| shell.check_block(body)).sum();
     assert!(commands >= 10, "{commands}");
+}
 
-    // One bug can fail all tests. So each of the bugs that the tutorial does not follow must also be found alone.
+/// One bug can fail all tests. So each of the bugs that the tutorial does not follow must also be found alone.
+#[test]
+#[ignore = "needs Compose, Go, PostgreSQL and Redis: .ci/run programs_shop"]
+fn each_bug_of_the_shop_is_found_alone() {
+    let copy = tempfile::tempdir().unwrap();
+    let mut shell = shop_in(copy.path());
+    shell.check("./build-images && echo IMAGES=./target/images >.env", "");
     let others = [("stale-price", "PricesAreCurrent"), ("lost-job", "OrdersAreShipped"), ("old-address", "Health")];
     for (bug, test) in others {
         shell.check(&format!("PLANTED={bug} dst new scenario compose.yaml {bug}"), "...\n");
@@ -140,9 +195,15 @@ fn the_blocks_of_the_shop_are_real() {
 
 const SHOP: &str = "tools/book/tutorial/compose.md";
 const COURSE: &str = "tools/book/guides/course.md";
+const NEW_CRATE: &str = "tools/book/tutorial/protocol.md";
+const APPS: &str = "scenarios/apps/";
 const INSTALLED: &str = " installed";
 const GDB: &str = "gdb ";
 const LARGE: &str = "scenarios/large/";
+
+/// How a block begins that shows a part of a file of the repository.
+const EXCERPTED: [&str; 5] =
+    ["# scenarios/apps/", "# scenarios/presets/", "# scenarios/servers/", "# systems/", "# tools/"];
 
 /// The kind and the body of each code block of a page.
 fn blocks(text: &str) -> impl Iterator<Item = (&str, &str)> {
@@ -177,7 +238,7 @@ fn check_page(text: &str) -> usize {
             // A small scenario, which `examples` sweeps.
             ("toml", body) if body.starts_with("# cargo dst ") => {}
             // A part of a scenario for installed servers, or of its client, which `.ci/run` sweeps.
-            ("toml" | "python", body) if body.starts_with("# systems/") || body.starts_with("# tools/") => {
+            ("toml" | "python", body) if EXCERPTED.iter().any(|start| body.starts_with(start)) => {
                 let (file, shown) = body["# ".len()..].split_once('\n').unwrap();
                 let real = fs::read_to_string(root().join(file)).unwrap();
                 assert_shows(file, &real, shown, str::to_owned);
@@ -198,7 +259,7 @@ fn check_page(text: &str) -> usize {
                     line.trim().to_owned()
                 });
             }
-            ("sh" | "console shop", _) => {}
+            ("sh" | "console shop" | "text", _) => {}
             (kind, _) => panic!("no test for a block of the kind `{kind}`"),
         }
     }
@@ -214,29 +275,70 @@ struct Shell {
     seed: String,
     /// The value of `TIME`.
     time: String,
+    /// Removes from a line what may differ from the page.
+    normalize: fn(&str) -> String,
+    /// The first directory in `PATH`, which has a link to the installed `dst`.
+    bin: TempDir,
+}
+
+/// The path of an example program of this package.
+fn example(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_BIN_EXE_dst")).with_file_name("examples").join(name)
+}
+
+/// A prelude with which `cargo dst` starts a program.
+fn alias_for(program: &Path) -> String {
+    let program = program.display();
+    format!(r#"cargo() {{ if [ "$1" = dst ]; then shift; '{program}' "$@"; else command cargo "$@"; fi; }}; "#)
 }
 
 impl Shell {
+    /// A shell in which `dst` is the command that users install. `DST_INSTALLED` names another build of it.
     fn new(directory: &Path, prelude: String) -> Shell {
-        Shell { directory: directory.to_owned(), prelude, seed: String::new(), time: String::new() }
+        let bin = tempfile::tempdir().unwrap();
+        let installed = std::env::var_os("DST_INSTALLED").map_or_else(|| example("installed"), PathBuf::from);
+        symlink(installed, bin.path().join("dst")).unwrap();
+        let directory = directory.to_owned();
+        Shell { directory, prelude, seed: String::new(), time: String::new(), normalize: str::to_owned, bin }
     }
 
-    /// A shell in which `dst`, `cargo dst` and `target/debug/dst` all start the program of this package.
+    /// A shell in which `cargo dst` and `target/debug/dst` start the program of this package.
     fn in_a_clone(directory: &Path) -> Shell {
-        let prelude = r#"cargo() { if [ "$1" = dst ]; then shift; "$0" "$@"; else command cargo "$@"; fi; }
-            dst() { PATH=$(dirname "$0"):$PATH "$0" "$@"; }
-        "#;
-        Shell::new(directory, prelude.to_owned())
+        Shell::new(directory, alias_for(env!("CARGO_BIN_EXE_dst").as_ref()))
+    }
+
+    /// Returns the number of commands.
+    fn check_installed_blocks(&mut self, text: &str) -> usize {
+        let mut commands = 0;
+        for (kind, body) in blocks(text) {
+            match kind.strip_suffix(INSTALLED) {
+                Some("console") => commands += self.check_block(body),
+                Some(_) => write_file(&self.directory, body),
+                None => {}
+            }
+        }
+        commands
+    }
+
+    /// Gives the scenarios in the directory the [`FIXED_DATE`].
+    fn fix_dates(&self) {
+        let date = Regex::new(r#"(?m)^date = "[\d-]+""#).unwrap();
+        for file in files(&self.directory.join("scenarios"), "toml") {
+            let text = fs::read_to_string(&file).unwrap();
+            fs::write(file, &*date.replace(&text, format!("date = {FIXED_DATE:?}"))).unwrap();
+        }
     }
 
     /// Returns the number of commands.
     fn check_block(&mut self, body: &str) -> usize {
-        let commands = steps(body).filter(|(command, _)| !command.starts_with(GDB) && !command.contains(LARGE));
+        let has_own_test =
+            |command: &str| command.starts_with(GDB) || command.contains(LARGE) || command.contains(APPS);
+        let commands = steps(body).filter(|(command, _)| !has_own_test(command));
         commands.map(|(command, shown)| self.check(command, shown)).count()
     }
 
     fn check(&mut self, command: &str, shown: &str) {
-        // These build programs first: `.ci/adapters`, the module `programs` and the tests of `tools` run them.
+        // These build programs first: `.ci/adapters` and the tests of `tools` run them.
         if command.starts_with("cd systems/") || command.starts_with("cd tools/dst/tests/") {
             return;
         }
@@ -246,7 +348,7 @@ impl Shell {
         let line = command.replace("target/debug/dst", "\"$0\"").replace(" SEED", &format!(" {}", self.seed));
         let line = line.replace("--path ", &format!("--path {}/", root().display()));
         let line = line.replace(" TIME ", &format!(" {} ", self.time));
-        let script = format!("{}{line} 2>&1", self.prelude);
+        let script = format!("PATH='{}':$PATH; {}{line} 2>&1", self.bin.path().display(), self.prelude);
         let mut shell = Command::new("sh");
         let output =
             shell.args(["-c", &script, env!("CARGO_BIN_EXE_dst")]).current_dir(&self.directory).output().unwrap();
@@ -259,7 +361,10 @@ impl Shell {
             // Line numbers change with every edit of the system, and the alignment changes with them.
             assert_shows(command, &printed, shown, |line| line.replace(|c: char| c.is_ascii_digit() || c == ' ', ""));
         } else {
-            assert_shows(command, &printed, shown, str::to_owned);
+            assert_shows(command, &printed, shown, self.normalize);
+        }
+        if command.contains("dst new scenario ") {
+            self.fix_dates();
         }
         let last_word = |line: &str| line.rsplit(' ').next()?.parse::<u64>().ok();
         if let Some(seed) = printed.lines().filter(|line| line.contains("dst replay ")).find_map(last_word) {

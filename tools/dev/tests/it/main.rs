@@ -4,12 +4,13 @@
 //! |---|---|
 //! | [`binary`], [`compare`], [`detection`], [`new`], [`seeds`] | the commands |
 //! | [`clusters`] | sweeps on a real Slurm and a real Kubernetes, which `.ci/run` starts |
+//! | [`delegation`] | `dst` passes the commands that need programs to `dst-programs` |
 //! | [`exports`] | the history of each system, exported and read back |
 //! | [`github`] | the workflows of GitHub Actions, in an emulator |
 //! | [`minimal`] | shrinking of the planted bugs |
 //! | [`programs`] | the example programs, the presets and the published failures, with what `.ci/run` installs |
 //! | [`reference`] | the pages of the book that are generated from the code |
-//! | [`repository`] | every step of CI and every unit test is run |
+//! | [`repository`] | every step of CI and every unit test is run; the layout of the packages |
 //! | [`schema`] | the schema of scenarios, over all scenario files |
 //! | [`template`] | the tests of the crate that `dst new system` writes |
 //! | [`examples`] | the commands in help texts, READMEs and docs |
@@ -21,6 +22,7 @@ mod binary;
 mod book;
 mod clusters;
 mod compare;
+mod delegation;
 mod detection;
 mod examples;
 mod exports;
@@ -42,6 +44,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
+
+/// `dst new` writes the date of tomorrow into a scenario. Tests replace it, so that they make the same runs each day.
+const FIXED_DATE: &str = "2026-01-01";
 
 /// The root of the repository.
 fn root() -> &'static Path {

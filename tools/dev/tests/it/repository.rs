@@ -1,4 +1,4 @@
-//! No test of this repository is left out by mistake.
+//! No test of this repository is left out by mistake, and its packages are laid out so that little is compiled.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -22,7 +22,8 @@ fn output_of(command: &mut Command) -> String {
 /// The steps for which `.ci/run` has a function.
 fn steps() -> BTreeSet<String> {
     let name = |line: &str| Some(line.strip_prefix("step_")?.split_once("()")?.0.to_owned());
-    let steps: BTreeSet<String> = read(".ci/run").lines().filter_map(name).collect();
+    let scripts = read(".ci/default-steps") + &read(".ci/further-steps");
+    let steps: BTreeSet<String> = scripts.lines().filter_map(name).collect();
     assert!(steps.contains("test"), "{steps:?}");
     steps
 }
@@ -35,11 +36,66 @@ fn every_step_of_ci_is_listed() {
 }
 
 #[test]
-fn every_step_of_ci_runs_each_night() {
+fn the_nightly_workflow_lists_every_step() {
     let workflow: Value = serde_norway::from_str(&read(".github/workflows/steps.yml")).unwrap();
     let matrix = workflow["jobs"]["step"]["strategy"]["matrix"]["step"].clone();
     assert_eq!(serde_json::from_value::<BTreeSet<String>>(matrix).unwrap(), steps());
     assert!(workflow["on"]["schedule"][0]["cron"].is_string());
+}
+
+/// An ignored test names the step that runs it, so this also notices a test that has lost its step.
+#[test]
+fn every_step_that_a_text_names_exists() {
+    let steps = steps();
+    let mention = regex_lite::Regex::new(r"\.ci/run ([a-z0-9_]+)").unwrap();
+    for file in [files(root(), "md"), files(root(), "rs")].concat() {
+        for line in read(&file).lines().filter(|line| line.contains(".ci/")) {
+            for found in mention.captures_iter(line) {
+                assert!(steps.contains(&found[1]) || &found[1] == "record", "{}: {line}", file.display());
+            }
+        }
+    }
+}
+
+#[test]
+fn no_directory_is_both_a_crate_and_a_directory_of_crates() {
+    let mut manifests = files(root(), "toml");
+    manifests.retain(|file| file.ends_with("Cargo.toml") && read(file).contains("[package]"));
+    let crates: Vec<&Path> = manifests.iter().filter_map(|manifest| manifest.parent()).collect();
+    assert!(crates.len() > 30);
+    for inner in &crates {
+        // A crate below `tests` is the input of a test.
+        let outer = inner.ancestors().skip(1).find(|outer| crates.contains(outer));
+        assert!(outer.is_none_or(|outer| inner.starts_with(outer.join("tests"))), "{}", inner.display());
+    }
+}
+
+/// The libraries that Cargo compiles with these flags, each with its version and its features.
+fn compiled(flags: &[&str]) -> BTreeSet<String> {
+    let mut cargo = Command::new(env!("CARGO"));
+    let tree = output_of(cargo.args(["tree", "--offline", "--prefix=none", "--format={p} {f}"]).args(flags));
+    let libraries = tree.lines().filter(|line| !line.starts_with("seedbed-dst "));
+    libraries.map(|line| line.trim_end_matches("(*)").trim().to_owned()).collect()
+}
+
+const WITH_PROGRAMS: [&str; 2] = ["--package=seedbed-dst", "--edges=no-dev"];
+const FIRST_COMMAND: [&str; 3] = ["--package=seedbed-dst", "--edges=no-dev", "--no-default-features"];
+
+#[test]
+fn the_first_command_compiles_no_crate_for_programs() {
+    assert!(read(".cargo/config.toml").contains("dst = \"run --package seedbed-dst --no-default-features --\""));
+    let later = &compiled(&WITH_PROGRAMS) - &compiled(&FIRST_COMMAND);
+    for name in ["seedbed-loader ", "seedbed-linux ", "seedbed-programs ", "iced-x86 "] {
+        assert!(later.iter().any(|library| library.starts_with(name)), "{name}");
+    }
+}
+
+/// A library with other features is compiled again, and so is everything above it.
+#[test]
+fn later_commands_compile_no_library_again() {
+    let with_programs = compiled(&WITH_PROGRAMS);
+    assert_eq!(&compiled(&FIRST_COMMAND) - &with_programs, BTreeSet::new());
+    assert_eq!(&with_programs - &compiled(&[]), BTreeSet::new());
 }
 
 /// The targets of all packages of the workspace, as `cargo metadata` describes them.

@@ -93,7 +93,7 @@ fn java_subject(test: &str) -> Program {
 }
 
 #[test]
-#[ignore = "needs a JDK: .ci/run programs_jvm"]
+#[ignore = "needs a JDK: .ci/run programs_runtimes"]
 fn java_compiles_collects_and_repeats_exactly() {
     let program = java_subject("works").arg("works");
     for (seed, policy) in [(0, Policy::Random), (1, Policy::Pct)] {
@@ -103,7 +103,7 @@ fn java_compiles_collects_and_repeats_exactly() {
 }
 
 #[test]
-#[ignore = "needs a JDK: .ci/run programs_jvm"]
+#[ignore = "needs a JDK: .ci/run programs_runtimes"]
 fn java_gets_a_heap_of_its_own_unless_its_collector_needs_the_addresses() {
     let lines_with = |options| {
         let program = java_subject("heap").env("JAVA_TOOL_OPTIONS", options).arg("works");
@@ -117,7 +117,7 @@ fn java_gets_a_heap_of_its_own_unless_its_collector_needs_the_addresses() {
 }
 
 #[test]
-#[ignore = "needs a JDK: .ci/run programs_jvm"]
+#[ignore = "needs a JDK: .ci/run programs_runtimes"]
 fn java_fails_at_an_uncaught_exception_although_other_threads_go_on() {
     let program = java_subject("fails");
     for (command, thread) in [("thread", "worker"), ("main", "main")] {
@@ -144,7 +144,7 @@ fn hides_avx2(program: Program, (name, value): (&str, &str), shows_it: fn(&str) 
 }
 
 #[test]
-#[ignore = "needs OpenSSL: .ci/run programs_servers"]
+#[ignore = "needs OpenSSL: .ci/run programs_runtimes"]
 fn openssl_sees_a_fixed_processor() {
     let program = Program::new("/usr/bin/openssl").args(["info", "-cpusettings"]);
     hides_avx2(program, ("OPENSSL_ia32cap", "~0:~0"), |line| {
@@ -163,7 +163,7 @@ fn go_sees_a_fixed_processor() {
 }
 
 #[test]
-#[ignore = "needs a JDK: .ci/run programs_jvm"]
+#[ignore = "needs a JDK: .ci/run programs_runtimes"]
 fn java_sees_a_fixed_processor() {
     hides_avx2(java_subject("features").arg("features"), ("JAVA_TOOL_OPTIONS", "-XX:UseAVX=2"), |line| line == "2");
 }

@@ -1,22 +1,17 @@
-//! The example programs do what their README and the guides say.
+//! The example programs do what their README says.
 
 use std::fs;
 
 use serde_json::json;
 
 use super::{Dst, apps, lines_after};
-use crate::{files, root};
 
 #[test]
 #[ignore = "builds the example programs: .ci/run programs"]
 fn shown_commands_pass() {
     let readme = fs::read_to_string(apps().join("README.md")).unwrap();
-    let guides = files(&root().join("tools/book/guides"), "md");
-    let guides: String = guides.iter().map(|guide| fs::read_to_string(guide).unwrap()).collect();
     let dst = Dst::in_repository();
-    for line in
-        [lines_after("cargo dst ", &readme), lines_after("$ cd systems/examples && cargo dst ", &guides)].concat()
-    {
+    for line in lines_after("cargo dst ", &readme) {
         dst.run(&line).expect(0);
     }
 }

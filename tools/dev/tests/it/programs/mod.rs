@@ -1,4 +1,4 @@
-//! Real programs under `dst`: the examples of `scenarios/apps` and `scenarios/servers`, the presets, and the published failures.
+//! Real programs under `dst`: the example scenarios, the presets, and the published failures.
 //!
 //! These tests need installed servers and compilers, and take minutes. So they are ignored, and each names the step of
 //! `.ci/run` that installs what it needs and runs it. They read verdicts from `--json`, and search text only where a
@@ -8,7 +8,7 @@
 //! |---|---|
 //! | [`examples`] | the commands of the guides, and the planted bugs of the example programs |
 //! | [`maelstrom`] | nodes for Maelstrom |
-//! | [`presets`] | the presets of the servers that no default step installs |
+//! | [`presets`] | the presets of the servers that only conda-forge provides |
 //! | [`published`] | the track record: documented limits, bugs in releases, and their controls |
 //! | [`repeatability`] | the same digests in other processes, from snapshots, and under load |
 
@@ -29,7 +29,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use toml::Table;
 
-use crate::root;
+use crate::{FIXED_DATE, root};
 
 fn apps() -> PathBuf {
     root().join("systems/apps")
@@ -113,7 +113,9 @@ impl Dst {
         }
         let writer = Dst { env: self.env.clone(), ..Dst::in_scratch() };
         writer.run(&format!("new scenario {name} preset")).expect(0);
-        read_table(writer.file(&format!("scenarios/{name}/preset.toml")))
+        let mut scenario = read_table(writer.file(&format!("scenarios/{name}/preset.toml")));
+        *key(&mut scenario, "run.date") = FIXED_DATE.into();
+        scenario
     }
 
     /// The same without `fails`, so that a sweep reports the failure that the scenario demonstrates.

@@ -62,14 +62,27 @@ fn with_release(variable: &str) -> Dst {
     Dst::in_repository().preferring(env::var_os(variable).unwrap_or_else(|| panic!("{variable} is not set")))
 }
 
-/// Requires a failure whose signature begins with one of these among the first seeds of a scenario.
+/// Requires a failure whose signature begins with one of these among the first seeds of a scenario. The search ends at
+/// the first one, so a generous number costs nothing, and another build of the server does not break the test.
 #[track_caller]
 fn assert_finds(dst: &Dst, scenario: &Table, seeds: u64, wanted: &[&str]) {
-    let summary = dst.sweep(scenario, &format!("--seeds {seeds}")).expect(1).json();
-    let found: Vec<_> =
-        summary["failures"].as_array().unwrap().iter().map(|it| it["signature"].as_str().unwrap()).collect();
-    let is_wanted = |signature: &&str| wanted.iter().any(|wanted| signature.starts_with(wanted));
-    assert!(found.iter().any(is_wanted), "expected one of {wanted:?}, found {found:?}");
+    let mut others = Vec::new();
+    let mut first = 0;
+    while first < seeds {
+        let summary = dst.sweep(scenario, &format!("--seeds {first}..{seeds} --fail-fast --jobs 1")).json();
+        let failures = summary["failures"].as_array().unwrap();
+        let Some(last) = failures.iter().filter_map(|failure| failure["seed"].as_u64()).max() else { break };
+        for failure in failures {
+            let signature = failure["signature"].as_str().unwrap();
+            if wanted.iter().any(|wanted| signature.starts_with(wanted)) {
+                println!("seed {} has `{signature}`", failure["seed"]);
+                return;
+            }
+            others.push(signature.to_owned());
+        }
+        first = last + 1;
+    }
+    panic!("expected one of {wanted:?} within {seeds} seeds, found {others:?}");
 }
 
 /// Requires that no run of a control fails. It may miss the bounds of a scenario that is written for the bug.
@@ -79,18 +92,26 @@ fn assert_finds_nothing(dst: &Dst, scenario: &Table, seeds: u64) {
     assert_eq!(summary["passed"], seeds, "{}", summary["failures"]);
 }
 
+fn etcd_bug(name: &str) -> Table {
+    Dst::in_repository().failing_scenario(&format!("servers/bugs/etcd-{name}"))
+}
+
+#[test]
+#[ignore = "needs two releases of etcd: .ci/run bugs"]
+fn aimed_scenarios_find_the_bugs_of_etcd() {
+    assert_finds(&with_release("OLD_ETCD"), &etcd_bug("acknowledges-before-its-sync"), 40, &["version:order"]);
+    let packaged = Dst::in_repository();
+    assert_finds(&packaged, &etcd_bug("revision-decreases"), 300, &["version:order"]);
+    assert_finds(&packaged, &etcd_bug("watch-goes-back"), 20, &["watch:duplicate"]);
+    assert_finds(&packaged, &etcd_bug("watch-skips-a-deletion"), 100, &["watch:gap"]);
+    assert_finds(&packaged, &etcd_bug("stale-read"), 200, &["linearizable"]);
+}
+
 #[test]
 #[ignore = "needs two releases of etcd: .ci/run programs_bugs"]
-fn bugs_of_etcd_are_found_only_in_their_releases() {
-    let (old, packaged) = (with_release("OLD_ETCD"), Dst::in_repository());
-    let bug = |name: &str| packaged.failing_scenario(&format!("servers/bugs/etcd-{name}"));
-    assert_finds(&old, &bug("acknowledges-before-its-sync"), 10, &["version:order"]);
-    assert_finds_nothing(&packaged, &bug("acknowledges-before-its-sync"), 40);
-    assert_finds(&packaged, &bug("revision-decreases"), 100, &["version:order"]);
-    assert_finds(&packaged, &bug("watch-goes-back"), 4, &["watch:duplicate"]);
-    assert_finds(&packaged, &bug("watch-skips-a-deletion"), 30, &["watch:gap"]);
-    assert_finds(&packaged, &bug("stale-read"), 50, &["linearizable"]);
-    assert_finds_nothing(&old, &bug("stale-read"), 50);
+fn bugs_of_etcd_are_absent_from_other_releases() {
+    assert_finds_nothing(&Dst::in_repository(), &etcd_bug("acknowledges-before-its-sync"), 40);
+    assert_finds_nothing(&with_release("OLD_ETCD"), &etcd_bug("stale-read"), 50);
 }
 
 /// The preset of a database without faults, with many sessions at one isolation level. So it needs only a few seeds,
@@ -104,21 +125,40 @@ fn dense_preset(dst: &Dst, name: &str, level: &str, main: &str) -> Table {
     preset
 }
 
+fn postgres_bug(dst: &Dst) -> Table {
+    dense_preset(dst, "postgres", "SERIALIZABLE", "2s")
+}
+
 #[test]
-#[ignore = "needs two releases of PostgreSQL: .ci/run programs_bugs"]
-fn bugs_of_postgres_are_found_only_in_their_releases() {
-    let preset = |dst: &Dst| dense_preset(dst, "postgres", "SERIALIZABLE", "2s");
-    let (old, packaged) = (with_release("OLD_POSTGRES"), Dst::in_repository());
-    assert_finds(&old, &preset(&old), 24, &["isolation:G2-item"]);
-    assert_finds_nothing(&packaged, &preset(&packaged), 8);
+#[ignore = "needs an old PostgreSQL: .ci/run bugs"]
+fn aimed_preset_finds_the_bug_of_postgres() {
+    let old = with_release("OLD_POSTGRES");
+    assert_finds(&old, &postgres_bug(&old), 80, &["isolation:G2-item"]);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL: .ci/run programs_bugs"]
+fn bugs_of_postgres_are_absent_from_a_later_release() {
+    let packaged = Dst::in_repository();
+    assert_finds_nothing(&packaged, &postgres_bug(&packaged), 8);
+}
+
+fn mariadb_bug(dst: &Dst) -> Table {
+    dense_preset(dst, "mariadb", "REPEATABLE READ", "1s")
+}
+
+#[test]
+#[ignore = "needs MariaDB: .ci/run bugs"]
+fn aimed_preset_finds_the_bug_of_mariadb() {
+    let dst = Dst::in_repository();
+    assert_finds(&dst, &mariadb_bug(&dst), 20, &["isolation:G-single", "isolation:lost-update"]);
 }
 
 #[test]
 #[ignore = "needs MariaDB: .ci/run programs_bugs"]
-fn bugs_of_mariadb_are_found_only_without_snapshot_isolation() {
+fn bugs_of_mariadb_are_absent_with_snapshot_isolation() {
     let dst = Dst::in_repository();
-    let mut preset = dense_preset(&dst, "mariadb", "REPEATABLE READ", "1s");
-    assert_finds(&dst, &preset, 4, &["isolation:G-single", "isolation:lost-update"]);
+    let mut preset = mariadb_bug(&dst);
     *key(&mut preset, "system.settings.config") = "innodb_snapshot_isolation = ON".into();
     assert_finds_nothing(&dst, &preset, 4);
 }
@@ -129,9 +169,7 @@ fn bugs_of_mariadb_are_found_only_without_snapshot_isolation() {
 /// one of several seeds usually still fails. If none does, sweep the preset, and record the new seeds.
 #[track_caller]
 fn assert_recorded(dst: &Dst, preset: &str, signature: &str, seeds: &[u64]) {
-    let mut scenario = dst.scenario(preset);
-    // It has only the date of today, which would change the runs.
-    scenario.remove("run");
+    let scenario = dst.scenario(preset);
     let file = dst.file("recorded.toml");
     fs::write(&file, scenario.to_string()).unwrap();
     let fails = |seed: &&u64| {

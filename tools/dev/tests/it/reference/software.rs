@@ -1,76 +1,65 @@
 //! `software.md`: the software that the presets and the example scenarios run.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use seedbed::Scenario;
 use seedbed::scenario::Draft;
+use serde::Deserialize;
 use toml::{Table, Value};
 
 use super::{code_list, sentence, table};
 use crate::{files, root};
 
-const PRESETS: &str = "scenarios/presets";
-const EXAMPLES: &str = "systems/examples/scenarios";
+/// The parts of `.ci/software.toml` that the page shows, or that are checked here.
+#[derive(Deserialize)]
+struct Software {
+    preset: Table,
+    example: BTreeMap<String, Example>,
+}
 
-/// The sections of the page. Each row is a piece of software, and the example scenario that shows it.
-const SECTIONS: [(&str, &[(&str, &str)]); 2] = [
-    (
-        "Servers and databases",
-        &[
-            ("etcd", "etcd/cluster.toml"),
-            ("HAProxy", "servers/haproxy.toml"),
-            ("MariaDB", "servers/mariadb.toml"),
-            ("MariaDB Galera", "galera/cluster.toml"),
-            ("memcached", "servers/memcached.toml"),
-            ("MySQL", "mysql/replica.toml"),
-            ("NATS with JetStream", "nats/cluster.toml"),
-            ("nginx", "nginx/workers.toml"),
-            ("PostgreSQL", "postgres/recovery.toml"),
-            ("Redis", "redis/replica.toml"),
-            ("Redis from a root directory", "root/redis.toml"),
-            ("Redis with TLS", "servers/tls.toml"),
-            ("SQLite", "sqlite/swarm.toml"),
-            ("ZooKeeper", "zookeeper/cluster.toml"),
-        ],
-    ),
-    (
-        "Languages and runtimes",
-        &[
-            ("C", "redis/replica.toml"),
-            ("C# on .NET", "aspnet/swarm.toml"),
-            ("C++", "servers/mariadb.toml"),
-            ("Erlang", "servers/erlang.toml"),
-            ("Go", "go/swarm.toml"),
-            ("Java", "zookeeper/cluster.toml"),
-            ("JavaScript on Node.js", "scripts/node.toml"),
-            ("Python", "scripts/python.toml"),
-            ("Ruby", "servers/ruby.toml"),
-            ("Rust with threads and `std::net`", "threads/swarm.toml"),
-            ("Rust with tokio, axum and reqwest", "axum/swarm.toml"),
-            ("Rust with tonic", "tonic/swarm.toml"),
-            ("Shell scripts and curl", "scripts/python.toml"),
-        ],
-    ),
-];
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Example {
+    seeds: BTreeMap<String, u64>,
+    servers: Rows,
+    runtimes: Rows,
+}
+
+/// Each piece of software, with the scenario that shows it.
+type Rows = BTreeMap<String, String>;
+
+fn software() -> Software {
+    toml::from_str(&fs::read_to_string(root().join(".ci/software.toml")).unwrap()).unwrap()
+}
 
 pub(super) fn generate() -> String {
-    let presets = files(&root().join(PRESETS), "toml").into_iter().map(|file| {
-        let (name, preset) = (file.file_stem().unwrap().display(), read(&file));
+    let software = software();
+    let presets = software.preset.keys().map(|name| {
+        let preset = read(&scenario(&format!("presets/{name}.toml")));
         let packages = preset["system"]["packages"].as_array().unwrap().iter().filter_map(Value::as_str);
         [format!("`{name}`"), code_list(packages), description(&preset)]
     });
     let mut page = format!("### Presets\n\n{}", table(["Preset", "Packages", "Description"], presets));
-    for (heading, software) in SECTIONS {
-        let row = |&(name, file): &(&str, &str)| [name.into(), format!("`{file}`"), description(&read(&example(file)))];
-        let rows = table(["Software", "Scenario", "Description of the scenario"], software.iter().map(row));
-        page += &format!("### {heading}\n\n{rows}");
-    }
+    page += &section("Servers and databases", software.example.values().flat_map(|it| &it.servers).collect());
+    page += &section("Languages and runtimes", software.example.values().flat_map(|it| &it.runtimes).collect());
     page
 }
 
-fn example(file: &str) -> PathBuf {
-    root().join(EXAMPLES).join(file)
+fn section(heading: &str, mut rows: Vec<(&String, &String)>) -> String {
+    rows.sort_by_key(|(name, _)| name.to_lowercase());
+    let rows =
+        rows.into_iter().map(|(name, file)| [name.clone(), format!("`{file}`"), description(&read(&scenario(file)))]);
+    format!("### {heading}\n\n{}", table(["Software", "Scenario", "Description of the scenario"], rows))
+}
+
+fn scenario(path: &str) -> PathBuf {
+    root().join("scenarios").join(path)
+}
+
+fn all_examples() -> Vec<PathBuf> {
+    ["apps", "servers"].map(|directory| files(&scenario(directory), "toml")).concat()
 }
 
 fn read(file: &Path) -> Table {
@@ -90,9 +79,31 @@ fn commands(file: PathBuf) -> Vec<String> {
 
 #[test]
 fn every_command_of_an_example_has_a_row() {
-    let rows = SECTIONS.iter().flat_map(|(_, software)| *software);
-    let listed: BTreeSet<String> = rows.map(|(_, file)| example(file)).flat_map(commands).collect();
-    for command in files(&root().join(EXAMPLES), "toml").into_iter().flat_map(commands) {
-        assert!(listed.contains(&command), "add a scenario that runs `{command}` to `SECTIONS`");
+    let examples = software().example;
+    let shown = examples.values().flat_map(|it| it.servers.values().chain(it.runtimes.values()));
+    let listed: BTreeSet<String> = shown.map(|file| scenario(file)).flat_map(commands).collect();
+    for command in all_examples().into_iter().flat_map(commands) {
+        assert!(listed.contains(&command), "add a row for `{command}` to .ci/software.toml");
+    }
+}
+
+#[test]
+fn every_preset_has_a_row() {
+    let listed: BTreeSet<String> = software().preset.keys().cloned().collect();
+    assert_eq!(listed, seedbed_tools::presets().names().map(str::to_owned).collect());
+}
+
+#[test]
+fn every_example_is_swept() {
+    let examples = software().example;
+    let swept: Vec<PathBuf> = examples.values().flat_map(|it| it.seeds.keys()).map(|path| scenario(path)).collect();
+    // The published failures have tests of their own.
+    let tests = include_str!("../programs/published.rs");
+    for file in all_examples() {
+        let name = file.file_stem().unwrap().to_str().unwrap();
+        let uses = [format!("published/{name}\""), format!("etcd_bug(\"{}\")", name.trim_start_matches("etcd-"))];
+        let has_test = uses.iter().any(|text| tests.contains(text));
+        let is_listed = swept.iter().any(|path| file.starts_with(path));
+        assert!(has_test || is_listed, "add {} to .ci/software.toml", file.display());
     }
 }

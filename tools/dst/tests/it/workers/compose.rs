@@ -107,7 +107,7 @@ volumes: { data: {} }
 "#;
 
 #[test]
-#[ignore = "needs Docker Compose: .ci/run programs_compose"]
+#[ignore = "needs Docker Compose: .ci/run shop"]
 fn each_service_becomes_a_role() {
     let project = Project::new();
     project.image(json!({}), &[]);
@@ -150,7 +150,7 @@ fn each_service_becomes_a_role() {
 }
 
 #[test]
-#[ignore = "needs Docker Compose: .ci/run programs_compose"]
+#[ignore = "needs Docker Compose: .ci/run shop"]
 fn an_unset_variable_and_a_cycle_are_errors() {
     let project = Project::new();
     for (services, expected) in [

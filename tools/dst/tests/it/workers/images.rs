@@ -226,7 +226,7 @@ fn an_image_can_be_a_tag_an_archive_or_a_directory() {
 }
 
 #[test]
-#[ignore = "needs Skopeo: .ci/run programs_compose"]
+#[ignore = "needs Skopeo: .ci/run programs_images"]
 fn the_archives_that_skopeo_writes_can_be_run() {
     for format in ["docker-archive", "oci-archive"] {
         let project = Project::new();
