@@ -86,10 +86,10 @@
 //!
 //! # Existing code
 //!
-//! Code that uses `std::fs`, threads, sockets or tokio needs no changes. It runs as a *program*, whose system calls
-//! are redirected to the simulated disk, network and clocks of its node. The directory `systems/adapters` of Seedbed's
-//! repository tests SQLite, redb and other libraries in this way, and contains a reusable workload and checks for
-//! storage engines.
+//! Code that uses `std::fs`, threads, sockets or tokio needs no changes. With the crate `seedbed-programs`, it runs as
+//! a *program*, whose system calls are redirected to the simulated disk, network and clocks of its node. The directory
+//! `systems/adapters` of Seedbed's repository tests SQLite, redb and other libraries in this way, and contains a
+//! reusable workload and checks for storage engines.
 //!
 //! # Rules for code under test
 //!

@@ -154,7 +154,7 @@ impl<S: System> Manifest<S> {
         self
     }
 
-    /// Declares a `seedbed_programs::program::Executable`, which nodes start as a `Program`. It is built or located before the
+    /// Declares an `Executable` of `seedbed-programs`, which nodes can start. It is built or located before the
     /// first run.
     pub fn executable(&mut self, executable: impl DynExecutable + 'static) -> &mut Self {
         self.shared.description.executables.push(Arc::new(executable));
