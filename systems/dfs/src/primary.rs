@@ -12,7 +12,6 @@ use kit::tasks::Tasks;
 use seedbed::rpc::CallOptions;
 use seedbed::time::Instant;
 use seedbed::{NodeId, observe, planted, reachable, rpc, sometimes, time};
-use twox_hash::XxHash3_64;
 
 use crate::chunk::Origin;
 use crate::chunkserver::ChunkServer;
@@ -249,5 +248,5 @@ impl ChunkServer {
 
 /// The id of a record: that of the request, as a number.
 fn hash_of(id: RequestId) -> u64 {
-    XxHash3_64::oneshot(&seedbed::codec::encode(&id).expect("it is a few numbers"))
+    kit::hash::of(&seedbed::codec::encode(&id).expect("it is a few numbers"))
 }

@@ -3,7 +3,6 @@
 use kit::session::{Replies, RequestId};
 use seedbed::codec::{self, CodecError};
 use serde::{Deserialize, Serialize};
-use twox_hash::XxHash3_64;
 
 /// A record, as the client sends it and as it is on disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,7 +27,7 @@ impl Record {
 
 /// The identity of a record that has these bytes.
 pub fn id_of(bytes: &[u8]) -> u64 {
-    XxHash3_64::oneshot(bytes)
+    kit::hash::of(bytes)
 }
 
 /// Records that are lost, and may or may not have been acknowledged.

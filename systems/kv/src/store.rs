@@ -7,7 +7,6 @@ use rsm::{At, StateMachine};
 use seedbed::models::{StoreOp, StoreRet};
 use seedbed::{OpError, always, planted, reachable, sometimes};
 use serde::{Deserialize, Serialize};
-use twox_hash::XxHash3_64;
 
 /// The size limits of a store. They must be the same at all replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -166,7 +165,7 @@ impl Store {
 }
 
 fn hash(key: &str, value: &str) -> u64 {
-    XxHash3_64::oneshot_with_seed(XxHash3_64::oneshot(key.as_bytes()), value.as_bytes())
+    kit::hash::with_seed(kit::hash::of(key.as_bytes()), value.as_bytes())
 }
 
 impl StateMachine for Store {

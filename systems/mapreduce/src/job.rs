@@ -2,7 +2,6 @@
 
 use seedbed::collections::Map;
 use serde::{Deserialize, Serialize};
-use twox_hash::XxHash3_64;
 
 /// A line of the input.
 #[derive(Clone, Copy, Debug)]
@@ -66,7 +65,7 @@ pub trait Job {
     /// The partitioning function: the reduce task of a key, out of `parts`. The files of the output are in the order of
     /// the tasks.
     fn partition(&self, key: &str, parts: u32) -> u32 {
-        (XxHash3_64::oneshot(key.as_bytes()) % u64::from(parts)) as u32
+        (kit::hash::of(key.as_bytes()) % u64::from(parts)) as u32
     }
 
     /// Draws a line such as the job expects, for the files that simulations make. By default they have lines of a few

@@ -5,7 +5,6 @@ use seedbed::codec;
 use seedbed::collections::Map;
 use seedbed::models::{KvOp, KvRet};
 use serde::{Deserialize, Serialize};
-use twox_hash::XxHash3_64;
 
 /// A request, from a client to the primary or from the primary to the backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,7 +68,7 @@ impl Store {
         };
         self.replies.insert(request.id, answer.clone());
         self.applied += 1;
-        self.digest = XxHash3_64::oneshot_with_seed(self.digest, &codec::encode(request).expect("requests are small"));
+        self.digest = kit::hash::with_seed(self.digest, &codec::encode(request).expect("requests are small"));
         answer
     }
 }

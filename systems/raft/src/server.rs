@@ -193,7 +193,7 @@ impl Host {
             Apply::Command { index, term, command } => {
                 let mut state = self.state.borrow_mut();
                 state.count += 1;
-                state.hash = twox_hash::XxHash3_64::oneshot_with_seed(state.hash, &command);
+                state.hash = kit::hash::with_seed(state.hash, &command);
                 (index, Some(term))
             }
             Apply::Noop { index, term } => (index, Some(term)),

@@ -10,7 +10,6 @@
 //! or a load bound, not both: the nodes of a small zone must own more than others.
 
 use seedbed::{NodeId, planted};
-use twox_hash::XxHash3_64;
 
 /// The parameters of a ring.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -50,7 +49,7 @@ impl Layout {
 
 /// The position of a key on the circle.
 pub fn position_of(key: &str) -> u64 {
-    XxHash3_64::oneshot(key.as_bytes())
+    kit::hash::of(key.as_bytes())
 }
 
 /// The positions of all nodes on a circle, and the owners of each partition.
@@ -66,7 +65,7 @@ pub struct HashRing {
 impl HashRing {
     /// The ring of these nodes.
     pub fn new(nodes: &[NodeId], layout: Layout) -> HashRing {
-        let position = |node: NodeId, nth: u32| XxHash3_64::oneshot_with_seed(node.index() as u64, &nth.to_le_bytes());
+        let position = |node: NodeId, nth: u32| kit::hash::with_seed(node.index() as u64, &nth.to_le_bytes());
         let of_node =
             |node: &NodeId| (0..layout.virtual_nodes.max(1)).map(|nth| (position(*node, nth), *node)).collect();
         let mut positions: Vec<(u64, NodeId)> = nodes.iter().flat_map::<Vec<_>, _>(of_node).collect();

@@ -7,7 +7,6 @@
 use seedbed::collections::Map;
 use seedbed::{NodeId, codec};
 use serde::{Deserialize, Serialize};
-use twox_hash::XxHash3_64;
 
 /// The stage of a node's membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -124,7 +123,7 @@ impl Members {
 
     /// Equal tables have equal hashes.
     pub fn hash(&self) -> u64 {
-        XxHash3_64::oneshot(&codec::encode(self).expect("a table is small"))
+        kit::hash::of(&codec::encode(self).expect("a table is small"))
     }
 }
 

@@ -12,7 +12,6 @@ use schemars::JsonSchema;
 use seedbed::collections::Map;
 use seedbed::{codec, planted};
 use serde::{Deserialize, Serialize};
-use twox_hash::XxHash3_64;
 
 /// A source of dots: a random number.
 pub type Actor = u64;
@@ -153,7 +152,7 @@ impl Versions {
 
     /// Equal versions have equal hashes.
     pub fn hash(&self) -> u64 {
-        XxHash3_64::oneshot(&codec::encode(self).expect("versions are small"))
+        kit::hash::of(&codec::encode(self).expect("versions are small"))
     }
 }
 

@@ -7,7 +7,6 @@ use seedbed::collections::{Map, Set};
 use seedbed::event::note;
 use seedbed::{node, observe, planted, reachable};
 use serde::{Deserialize, Serialize};
-use twox_hash::XxHash3_64;
 
 use crate::config::{Cause, Config};
 use crate::events::{Configured, LoadMoved, LoadReported};
@@ -267,7 +266,7 @@ impl StateMachine for Controller {
 
     fn digest(&self) -> u64 {
         let owners = self.latest().owners.iter().flat_map(|owner| owner.unwrap_or(0).to_le_bytes());
-        XxHash3_64::oneshot(&owners.collect::<Vec<u8>>()) ^ self.latest().number ^ self.loads.digest()
+        kit::hash::of(&owners.collect::<Vec<u8>>()) ^ self.latest().number ^ self.loads.digest()
     }
 }
 

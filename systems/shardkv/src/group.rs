@@ -9,7 +9,6 @@ use seedbed::collections::Map;
 use seedbed::event::note;
 use seedbed::{always, observe, planted, reachable};
 use serde::{Deserialize, Serialize, Serializer};
-use twox_hash::XxHash3_64;
 
 use crate::config::Config;
 use crate::events::{Adopted, ChunkInstalled, GarbageCollected, Installed, ReadServed, Refused, Released, Served};
@@ -423,7 +422,7 @@ impl StateMachine for Group {
             Held::Serving(shard) => shard.digest() ^ 1 << 32,
             Held::Arriving(shard, Cursor::Session(after)) => shard.digest() ^ 2 << 32 ^ after.map_or(0, |last| !last),
             Held::Arriving(shard, Cursor::Key(after)) => {
-                shard.digest() ^ XxHash3_64::oneshot(after.as_deref().unwrap_or_default().as_bytes())
+                shard.digest() ^ kit::hash::of(after.as_deref().unwrap_or_default().as_bytes())
             }
             Held::Leaving(shard, to) => shard.digest() ^ 3 << 32 ^ u64::from(*to) << 48,
         };

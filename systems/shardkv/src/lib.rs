@@ -83,7 +83,6 @@ pub mod testing;
 mod transfer;
 
 pub use testing::{Params, system};
-use twox_hash::XxHash3_64;
 
 /// The number of a replica group, from 1: its nodes are the group `shard-1`, and so on.
 pub type Gid = u16;
@@ -96,5 +95,5 @@ pub type ClientId = u64;
 
 /// The shard of a key, among `shards` shards.
 pub fn shard_of(key: &str, shards: ShardId) -> ShardId {
-    (XxHash3_64::oneshot(key.as_bytes()) % u64::from(shards.max(1))) as ShardId
+    (kit::hash::of(key.as_bytes()) % u64::from(shards.max(1))) as ShardId
 }

@@ -9,7 +9,6 @@ use seedbed::event::note;
 use seedbed::models::StoreRet;
 use seedbed::time::Instant;
 use seedbed::{OpError, always, codec};
-use twox_hash::XxHash3_64;
 
 use crate::config::Config;
 use crate::load::Report;
@@ -106,7 +105,7 @@ pub(crate) struct Executes(pub u64);
 
 /// The key of a command: a hash, since the id of a client and the number of its command do not fit into one number.
 fn key(client: ClientId, number: u64) -> u64 {
-    XxHash3_64::oneshot_with_seed(number, &client.to_le_bytes())
+    kit::hash::with_seed(number, &client.to_le_bytes())
 }
 
 /// Notes that a client begins a command.

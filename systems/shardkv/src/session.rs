@@ -20,7 +20,6 @@ use rsm::{Session, SessionTable};
 use seedbed::time::{self, Instant, SystemTime};
 use seedbed::{always, planted, reachable};
 use serde::{Deserialize, Serialize};
-use twox_hash::XxHash3_64;
 
 use crate::ClientId;
 
@@ -159,7 +158,7 @@ impl Sessions {
     /// A hash of everything but the times, which each group counts anew.
     pub(crate) fn hash(&self) -> u64 {
         let of = |(client, session): (ClientId, &Session<_, _>)| {
-            XxHash3_64::oneshot_with_seed(client, format!("{:?}", session.latest).as_bytes())
+            kit::hash::with_seed(client, format!("{:?}", session.latest).as_bytes())
         };
         self.table.from(0).map(of).fold(self.floor, |all, one| all ^ one)
     }

@@ -9,7 +9,6 @@ use rsm::Clients;
 use seedbed::collections::Map;
 use seedbed::time::Instant;
 use seedbed::{Addr, GroupId, OpError, always, group, observe, planted, rand, reachable, rpc, sometimes, time};
-use twox_hash::XxHash3_64;
 
 use super::database::Database;
 use super::events::{FillWait, GutterAsked, ServerSuspected};
@@ -171,6 +170,6 @@ impl Client {
 
 /// The server that has a line: that with the greatest hash of both (rendezvous hashing: Thaler and Ravishankar, 1998).
 fn server_of(group: GroupId, line: LineId) -> Addr {
-    let weight = |server: &Addr| XxHash3_64::oneshot_with_seed(server.node.index() as u64, &line.to_le_bytes());
+    let weight = |server: &Addr| kit::hash::with_seed(server.node.index() as u64, &line.to_le_bytes());
     group.addrs(PORT).into_iter().max_by_key(weight).expect("a cluster has servers")
 }

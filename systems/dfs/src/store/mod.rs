@@ -28,7 +28,6 @@ use serde::{Deserialize, Serialize};
 use storage::checkpointed::Checkpointed;
 use storage::error::Context;
 use storage::{StorageError, replace};
-use twox_hash::XxHash3_64;
 
 use crate::events::{Applied, Damaged, Dropped};
 use crate::master::ReportedReplica;
@@ -250,7 +249,7 @@ impl Store {
             return Err(StoreError::Version(replica.version));
         }
         let Mutation { version, serial, offset, bytes } = change;
-        let applied = Applied { handle, version, serial, offset, hash: XxHash3_64::oneshot(bytes) };
+        let applied = Applied { handle, version, serial, offset, hash: kit::hash::of(bytes) };
         if serial <= replica.serial {
             observe!(applied);
             return Ok(());

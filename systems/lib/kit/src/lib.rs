@@ -1,4 +1,4 @@
-//! Building blocks for the clients of every system.
+//! Building blocks for every system, most of them for its clients.
 //!
 //! | module | contents |
 //! |---|---|
@@ -6,6 +6,7 @@
 //! | [`retry`] | the retry loop with its deadline, pause and backoff, and the choice of the next server |
 //! | [`tasks`] | tasks that end with their owner |
 //! | [`workload`] | the arguments of workloads, and their pace |
+//! | [`hash`] | the hash of keys, commands and states |
 //!
 //! In every system the outcome of a client operation is a `Result` with [`seedbed::OpError`], which
 //! [`seedbed::Client::record`] writes into the history.
@@ -13,6 +14,7 @@
 // `args!` names the crate in an attribute, where `$crate` cannot stand.
 extern crate self as kit;
 
+pub mod hash;
 pub mod retry;
 pub mod session;
 pub mod tasks;

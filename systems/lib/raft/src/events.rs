@@ -273,5 +273,5 @@ pub fn hash(entry: &Entry) -> u64 {
 
 /// The hash of a command.
 pub fn hash_of(command: &[u8]) -> u64 {
-    twox_hash::XxHash3_64::oneshot(command)
+    kit::hash::of(command)
 }

@@ -6,7 +6,6 @@ use std::time::Duration;
 use raft::{Index, Term};
 use seedbed::GroupId;
 use seedbed::time::Instant;
-use twox_hash::XxHash3_64;
 
 use crate::{Limits, Outcome, Request, Sessions, StateMachine};
 
@@ -96,7 +95,7 @@ impl Loaded {
 
 /// A hash of a session: its id, its last use, and its last executed command.
 pub(crate) fn fingerprint(id: u64, (used, last): (Duration, Option<u64>)) -> u64 {
-    XxHash3_64::oneshot_with_seed(id, &(used.as_nanos() << 64 | u128::from(last.unwrap_or(u64::MAX))).to_le_bytes())
+    kit::hash::with_seed(id, &(used.as_nanos() << 64 | u128::from(last.unwrap_or(u64::MAX))).to_le_bytes())
 }
 
 /// A hash of the first 8 KiB of each value's `Debug` text. The limit bounds the cost of a large state.
@@ -114,7 +113,7 @@ pub(crate) fn hash_of_debug(values: &[&dyn Debug]) -> u64 {
     values.iter().fold(0, |hash, value| {
         let mut prefix = Prefix(Vec::new());
         let _ = write!(prefix, "{value:?}");
-        XxHash3_64::oneshot_with_seed(hash, &prefix.0)
+        kit::hash::with_seed(hash, &prefix.0)
     })
 }
 

@@ -11,7 +11,6 @@ use seedbed::{planted, reachable, time};
 use serde::{Deserialize, Serialize};
 use storage::StorageError;
 use storage::snapshot::{Snapshot, Writer};
-use twox_hash::XxHash3_64;
 
 use crate::notes::hash_of_debug;
 use crate::{At, SessionTable, StateMachine};
@@ -195,7 +194,7 @@ impl<S: StateMachine> Sessions<S> {
             Outcome::Expired => 4,
             Outcome::Superseded => 5,
         };
-        self.head.history_hash = XxHash3_64::oneshot_with_seed(self.head.history_hash.wrapping_add(kind), encoded);
+        self.head.history_hash = kit::hash::with_seed(self.head.history_hash.wrapping_add(kind), encoded);
         outcome
     }
 

@@ -10,7 +10,6 @@ use seedbed::scenario::Diagnostic;
 use seedbed::{Client as Context, OpError, Time, always, rand, time};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
-use twox_hash::XxHash3_64;
 
 use super::checks::{JobResult, Run};
 use super::metrics;
@@ -220,7 +219,7 @@ fn draw(args: &Jobs, directory: &str, chunk: usize) -> Drawn {
         _ => String::new(),
     };
     let expected = sequential(&*find(&argument), &input, args.reduces);
-    let expected = expected.iter().map(|file| XxHash3_64::oneshot(file.as_bytes())).collect();
+    let expected = expected.iter().map(|file| kit::hash::of(file.as_bytes())).collect();
     let count = || input.iter().map(|(_, text)| text.split_whitespace().count() as u64).sum();
     let words = (name == "word-count").then(count);
     Drawn { name, argument, input, run: Run { job: name.to_owned(), expected, words } }
@@ -281,7 +280,7 @@ async fn read(client: &mut Client, directory: &str, within: Duration) -> Result<
     let mut hashes = Vec::new();
     for file in client.files.list(directory, within).await? {
         let len = client.files.len(&file, within).await?;
-        hashes.push(XxHash3_64::oneshot(&client.files.read(&file, 0, len as usize, within).await?));
+        hashes.push(kit::hash::of(&client.files.read(&file, 0, len as usize, within).await?));
     }
     Ok(hashes)
 }

@@ -5,7 +5,6 @@
 use kit::session::RequestId;
 use seedbed::event::Crashed;
 use seedbed::metric::{Consistency, InOrder, Watch};
-use twox_hash::XxHash3_64;
 
 use crate::events::ViewDecided;
 use crate::notes::{Begun, Has};
@@ -16,7 +15,7 @@ fn key(RequestId { session, number }: RequestId) -> u64 {
     bytes[2..6].copy_from_slice(&session.incarnation.to_le_bytes());
     bytes[6..10].copy_from_slice(&session.nth.to_le_bytes());
     bytes[10..].copy_from_slice(&number.to_le_bytes());
-    XxHash3_64::oneshot(&bytes)
+    kit::hash::of(&bytes)
 }
 
 /// See the module.

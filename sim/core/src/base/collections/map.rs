@@ -85,6 +85,7 @@ impl<K, V> Map<K, V> {
         self.0.retain_mut(|(key, value)| keep(key, value));
     }
 
+    #[inline]
     fn search<Q: Ord + ?Sized>(&self, key: &Q) -> Result<usize, usize>
     where
         K: Borrow<Q>,

@@ -54,6 +54,7 @@ impl<T> Set<T> {
         self.0.retain(keep);
     }
 
+    #[inline]
     fn search<Q: Ord + ?Sized>(&self, element: &Q) -> Result<usize, usize>
     where
         T: Borrow<Q>,
