@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 /// The sources of the program, as pathspecs of git.
-const SOURCES: [&str; 9] = [
+const SOURCES: [&str; 11] = [
     ":/Cargo.*",
     ":/.cargo",
     ":/scenarios/presets",
@@ -15,7 +15,9 @@ const SOURCES: [&str; 9] = [
     ":/systems",
     ":/tools",
     ":/!systems/adapters",
+    ":/!systems/apps",
     ":/!tools/bench",
+    ":/!tools/book",
     ":/!*/tests/*",
 ];
 
