@@ -29,7 +29,7 @@ fn refused(call: &str, instead: &str, code: fn()) {
     let failure = run.failures.first().expect("the call is refused");
     let text = &failure.explanation;
     assert_eq!(failure.signature, format!("boundary:{call}:seedbed/tests/it/boundary.rs"), "{text}");
-    assert!(text.starts_with("server-1, in the task spawned at seedbed/tests/it/boundary.rs:"), "{text}");
+    assert!(text.starts_with("server-1, in the task spawned at sim/seedbed/tests/it/boundary.rs:"), "{text}");
     assert!(text.contains(" at seedbed/tests/it/boundary.rs:") && text.contains(instead), "{text}");
     assert_eq!(failure.at_ns / 1_000_000, 1, "{text}");
     assert_eq!(on_a_node(1, code).failures, run.failures);
@@ -436,7 +436,7 @@ fn a_hang_names_its_place() {
         let (output, text) = alone(test);
         assert_eq!(output.status.code(), Some(1), "{text}");
         assert!(
-            text.contains("fatal[process:hang] server-1, in the task spawned at seedbed/tests/it/boundary.rs:"),
+            text.contains("fatal[process:hang] server-1, in the task spawned at sim/seedbed/tests/it/boundary.rs:"),
             "{text}"
         );
         assert!(text.contains("it is at seedbed/tests/it/boundary.rs:"), "{text}");

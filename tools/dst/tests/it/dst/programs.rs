@@ -103,7 +103,7 @@ kill = 1
 #[test]
 fn standard_output_is_a_terminal_unless_the_role_asks_for_a_pipe() {
     let client = "[system.roles.client]\ncommand = 'sh'\nhistory.model = 'none'\n\
-                  args = ['-c', 'if [ -t 1 ]; then echo to a terminal; else echo to a pipe; fi']\n";
+                  args = ['-c', 'sleep 1; if [ -t 1 ]; then echo to a terminal; else echo to a pipe; fi']\n";
     for (key, expected) in [("", "to a terminal"), ("terminal = false", "to a pipe")] {
         let log = on(&format!("{client}{key}"), "replay FILE 1 --kind log").expect(Exit::Passed).out;
         assert!(log.lines().any(|line| line.ends_with(expected)), "{log}");

@@ -111,7 +111,7 @@ fn an_exit() {
     let failure = costs_one_seed("seeds = { exit = [3] }", "", "process:exit-7");
     let text = failure["explanation"].as_str().unwrap();
     assert!(text.starts_with("client-0, in the task spawned at "), "{text}");
-    assert!(text.contains(" called exit(7) at tools/dst/examples/misbehaving.rs:"), "{text}");
+    assert!(text.contains(" called exit(7) at dst/examples/misbehaving.rs:"), "{text}");
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn a_hang() {
 fn names_the_place(failure: &Value) {
     let text = failure["explanation"].as_str().unwrap();
     assert!(text.contains("client-0, in "), "{text}");
-    assert!(text.contains("does not return to the simulator: it is at tools/dst/examples/misbehaving.rs:"), "{text}");
+    assert!(text.contains("does not return to the simulator: it is at dst/examples/misbehaving.rs:"), "{text}");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::{scenarios, sweep};
 
-const FILE: &str = "panic:tools/dst/examples/misbehaving.rs";
+const FILE: &str = "panic:dst/examples/misbehaving.rs";
 
 /// The signature and the count of each bug of a sweep, in the order of their seeds. One worker makes all runs.
 fn bugs(seeds: &str) -> Vec<(String, u64)> {
