@@ -39,7 +39,7 @@ impl ProgramsPlugin for Plugin {
 
     fn has_suite(&self, plan: &Plan) -> bool {
         let params = plan.system_params();
- params.get("roles").and_then(|roles| roles.get("client")?.get("tests")).is_some()
+        params.get("roles").and_then(|roles| roles.get("client")?.get("tests")).is_some()
     }
 
     fn executable(&self, path: &Path) -> Arc<dyn DynExecutable> {

@@ -41,6 +41,19 @@ pub fn sample(few: u64, all: u64) -> Range<u64> {
     }
 }
 
+/// The rows of a long table to check: one in `stride`, or all if the variable `ROW` is set or this is a search. Some
+/// tables take the value of that variable as a filter, and the empty one selects every row.
+///
+/// # Panics
+///
+/// Unless the name of the test ends in `_in_each_row`, by which `.ci/run tables` finds it.
+pub fn rows<T>(table: impl IntoIterator<Item = T>, stride: usize) -> impl Iterator<Item = T> {
+    let thread = std::thread::current();
+    assert!(thread.name().is_some_and(|test| test.ends_with("_in_each_row")), "CI would not run the other rows");
+    let wants_all = is_search() || std::env::var_os("ROW").is_some();
+    table.into_iter().step_by(if wants_all { 1 } else { stride })
+}
+
 /// The configuration of a property test with a [`sample`] of cases.
 pub fn cases(few: u64, all: u64) -> Config {
     let Range { start, end } = sample(few, all);

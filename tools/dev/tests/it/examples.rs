@@ -57,12 +57,15 @@ pub(crate) fn help_texts(path: Option<&Path>) -> BTreeMap<Vec<String>, String> {
 }
 
 #[test]
-fn of_help_texts() {
+fn of_help_texts_in_each_row() {
     // A command shares its examples with its subcommands.
     let texts: BTreeSet<&str> = HELP.values().filter_map(|help| Some(help.split_once("\nExamples:")?.1)).collect();
     assert!(texts.len() >= 10, "{}", texts.len());
-    let commands: usize = texts.iter().map(|text| run_all(text, text.lines().filter_map(command_line))).sum();
+    let commands: usize = texts.iter().map(|text| text.lines().filter_map(command_line).count()).sum();
     assert!(commands > 40, "{commands}");
+    for text in seeds::rows(texts, 5) {
+        run_all(text, text.lines().filter_map(command_line));
+    }
 }
 
 #[test]

@@ -71,8 +71,8 @@ fn systems<const N: usize>(scenarios: [&str; N]) -> [Value; N] {
 }
 
 #[test]
-fn a_run_that_passes_is_read_back_as_a_pass() {
-    for (scenario, model) in PASSING {
+fn a_run_that_passes_is_read_back_as_a_pass_in_each_row() {
+    for (scenario, model) in seeds::rows(PASSING, 4) {
         let judged = read_back(&format!("scenarios/{scenario}.toml 1"));
         assert!(judged["verdict"] == "pass" && judged["model"] == model, "{scenario}: {judged}");
         assert!(judged["ok"].as_u64() > Some(0), "{scenario}: {judged}");
@@ -85,8 +85,9 @@ fn an_export_without_a_model_is_no_pass() {
 }
 
 #[test]
-fn a_run_that_a_check_of_histories_rejects_is_read_back_as_a_failure() {
-    for ((scenario, bug, check, first), system) in FAILING.into_iter().zip(systems(FAILING.map(|row| row.0))) {
+fn a_run_that_a_check_of_histories_rejects_is_read_back_as_a_failure_in_each_row() {
+    let table = FAILING.into_iter().zip(systems(FAILING.map(|row| row.0)));
+    for ((scenario, bug, check, first), system) in seeds::rows(table, 6) {
         // An invariant would end the run before the bug shows in its history.
         let others = names(&system["checks"]).chain(["always"]).filter(|other| *other != check);
         let known: String = others.map(|other| format!("[[expect.known]]\ncontinue_after = '{other}'\n")).collect();

@@ -10,7 +10,11 @@ use seedbed_tools::presets;
 use serde_json::Value;
 
 fn dst(directory: &Path, line: &str) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_dst")).current_dir(directory).args(line.split_whitespace()).output().unwrap()
+    Command::new(env!("CARGO_BIN_EXE_dst-programs"))
+        .current_dir(directory)
+        .args(line.split_whitespace())
+        .output()
+        .unwrap()
 }
 
 /// What was printed, if it ended with that code.
@@ -98,8 +102,8 @@ fn the_examples_of_the_reference_that_extend_a_preset_are_valid() {
 }
 
 #[test]
-fn a_new_scenario_is_right_and_runs_green_and_its_fault_happens() {
-    for system in systems() {
+fn a_new_scenario_passes_and_its_fault_happens_in_each_row() {
+    for system in seeds::rows(systems(), 5) {
         let directory = tempfile::tempdir().unwrap();
         let directory = directory.path();
         let path = format!("scenarios/{system}/first.toml");

@@ -294,6 +294,6 @@ fn code_from_before_modules_replays_without_its_variable() {
 
 #[test]
 #[ignore = "needs Go: .ci/run programs_go"]
-fn no_defect_passes_and_every_oddity_does() {
+fn the_status_is_right_for_each_defect_and_oddity() {
     super::test_rows::go::check_all();
 }

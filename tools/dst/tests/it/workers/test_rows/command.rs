@@ -40,8 +40,9 @@ const ODDITIES: &[Oddity] = &[
 ];
 
 #[test]
-fn no_defect_passes_and_every_oddity_does() {
-    let (directory, rows) = (tempfile::tempdir().unwrap(), rows(DEFECTS, ODDITIES));
+fn the_status_is_right_in_each_row() {
+    let directory = tempfile::tempdir().unwrap();
+    let rows = Vec::from_iter(seeds::rows(rows(DEFECTS, ODDITIES), 6));
     for (name, _, code) in &rows {
         write(directory.path(), name, &format!("{PRELUDE}{code}\n"));
     }

@@ -2,7 +2,8 @@
 //!
 //! `rust`, `command` and `go` each have the two tables. To add a row, give it a name that is unique in its file, the
 //! code of a test, and for a defect the [`Status`] that it must get. With `ROW=name` in its environment,
-//! `cargo test --test it no_defect_passes -- --include-ignored` runs only the rows of that name.
+//! `cargo test --test it the_status_is_right -- --include-ignored` runs only the rows of that name. Without that
+//! variable, it runs a sample of those for Rust and for commands.
 //!
 //! A test can tell that it is simulated from the host name `test-0`. It is run on the host if no seed passes, so it
 //! must end there within seconds, and write only to its working directory.
@@ -39,7 +40,8 @@ type Oddity = (&'static str, &'static str);
 fn rows(defects: &[Defect], oddities: &[Oddity]) -> Vec<Defect> {
     assert!(defects.iter().all(|(_, status, _)| *status != Status::Passes));
     let all = defects.iter().copied().chain(oddities.iter().map(|&(name, code)| (name, Status::Passes, code)));
-    all.filter(|(name, ..)| env::var("ROW").map_or(true, |only| only == *name)).collect()
+    let only = env::var("ROW").unwrap_or_default();
+    all.filter(|(name, ..)| only.is_empty() || only == *name).collect()
 }
 
 fn write(directory: &Path, file: &str, text: &str) {

@@ -125,8 +125,9 @@ const ODDITIES: &[Oddity] = &[
 ];
 
 #[test]
-fn no_defect_passes_and_every_oddity_does() {
-    let (package, mut rows) = (tempfile::tempdir().unwrap(), rows(DEFECTS, ODDITIES));
+fn the_status_is_right_in_each_row() {
+    let package = tempfile::tempdir().unwrap();
+    let mut rows = Vec::from_iter(seeds::rows(rows(DEFECTS, ODDITIES), 6));
     let mut source = PRELUDE.to_owned();
     for (name, _, code) in &rows {
         let (attributes, body): (Vec<_>, Vec<_>) = code.lines().partition(|line| line.trim().starts_with("#!["));
