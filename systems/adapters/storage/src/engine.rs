@@ -4,9 +4,9 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use seedbed_programs::program::Program;
 use seedbed::sync::{mpsc, oneshot};
 use seedbed::task;
+use seedbed_programs::program::Program;
 use shell::protocol::{Call, Line, Outcome};
 
 use crate::Params;
