@@ -357,17 +357,17 @@ impl Shell {
         let is_failure = |line: &str| line.trim_start_matches("test result: ").starts_with("FAIL");
         let fails = shown.lines().any(is_failure) && !command.contains("dst explain ");
         assert_eq!(output.status.code(), Some(i32::from(fails)), "the exit code of `{command}`\n{printed}");
-        if command.starts_with(GDB) {
-            // Line numbers change with every edit of the system, and the alignment changes with them.
-            assert_shows(command, &printed, shown, |line| line.replace(|c: char| c.is_ascii_digit() || c == ' ', ""));
-        } else {
-            assert_shows(command, &printed, shown, self.normalize);
-        }
+        // Line numbers change with every edit of the system, and the alignment changes with them.
+        let of_gdb = |line: &str| line.replace(|c: char| c.is_ascii_digit() || c == ' ', "");
+        let normalize = if command.starts_with(GDB) { of_gdb } else { self.normalize };
+        let matched = assert_shows(command, &printed, shown, normalize);
         if command.contains("dst new scenario ") {
             self.fix_dates();
         }
         let last_word = |line: &str| line.rsplit(' ').next()?.parse::<u64>().ok();
-        if let Some(seed) = printed.lines().filter(|line| line.contains("dst replay ")).find_map(last_word) {
+        // A sweep may find several bugs, and the page goes on with the one that it shows.
+        let shown_first = matched.into_iter().chain(printed.lines());
+        if let Some(seed) = shown_first.filter(|line| line.contains("dst replay ")).find_map(last_word) {
             self.seed = seed.to_string();
         }
         if let Some((_, rest)) = printed.lines().find_map(|line| line.strip_prefix("FAIL ")?.split_once(" at ")) {
@@ -376,12 +376,15 @@ impl Shell {
     }
 }
 
-fn assert_shows(source: &str, real: &str, shown: &str, normalize: fn(&str) -> String) {
-    let mut lines = real.lines().map(normalize);
-    for line in shown.lines().filter(|line| line.trim() != "...").map(normalize) {
-        let found = lines.any(|real| matches(&real, &line));
-        assert!(found, "`{source}` does not have the line\n{line}\nbut\n{real}");
-    }
+/// Returns the real line for each shown one.
+fn assert_shows<'a>(source: &str, real: &'a str, shown: &str, normalize: fn(&str) -> String) -> Vec<&'a str> {
+    let mut lines = real.lines();
+    let find = |line: &str| {
+        let wanted = normalize(line);
+        let found = lines.find(|real| matches(&normalize(real), &wanted));
+        found.unwrap_or_else(|| panic!("`{source}` does not have the line\n{line}\nbut\n{real}"))
+    };
+    shown.lines().filter(|line| line.trim() != "...").map(find).collect()
 }
 
 /// Whether a real line is the shown one, in which each `…` stands for any text.
