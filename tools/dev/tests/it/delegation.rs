@@ -63,6 +63,28 @@ fn a_failed_build_affects_only_the_commands_that_need_programs() {
     }
 }
 
+/// With uncommitted changes, only the executable that has begun a sweep may continue it.
+#[test]
+fn a_sweep_of_programs_is_resumed_and_merged_by_the_same_executable() {
+    let project = project();
+    command(DST, &project, "sweep program.toml --seeds 2 --shard slice:1/2 --results results").output().unwrap();
+    let sweep = fs::read_dir(project.path().join("results/sweeps")).unwrap().next().unwrap().unwrap().path();
+    for line in [&format!("resume {} 2", sweep.display()), "merge results"] {
+        assert_refused(&command(DST, &project, line).env("CARGO_BUILD_JOBS", "0").output().unwrap(), "this sweep");
+        let output = command(DST, &project, line).output().unwrap();
+        assert_eq!(output.status.code(), Some(1), "{output:?}");
+    }
+}
+
+#[test]
+fn a_scenario_from_a_pipe_is_not_passed_on() {
+    let project = project();
+    let output =
+        command("sh", &project, "-c").args(["cat program.toml | \"$0\" check /dev/stdin", DST]).output().unwrap();
+    assert_eq!(output.status.code(), Some(2));
+    assert!(String::from_utf8_lossy(&output.stdout).contains("found a pipe"), "{output:?}");
+}
+
 #[test]
 fn a_new_crate_says_how_to_plug_programs_in() {
     let new_crate = Path::new(DST).with_file_name("examples/first_lock");

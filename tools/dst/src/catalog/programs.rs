@@ -96,6 +96,18 @@ pub(crate) fn are_delegated() -> bool {
     HOST_RUNS_PROGRAMS && matches!(PROVIDER.get(), Some(Provider::Delegate(_)))
 }
 
+/// Like [`require`], for a command that can do without programs if no other `dst` has them.
+///
+/// # Errors
+///
+/// If the other `dst` cannot be built or started.
+pub(crate) fn prefer(what: &str) -> Result<(), BadInput> {
+    if are_delegated() {
+        require(what)?;
+    }
+    Ok(())
+}
+
 /// Returns only if it fails, like execve(2).
 fn delegate(build: fn() -> io::Result<PathBuf>, stdout: &File) -> io::Error {
     match (build(), stdout.try_clone()) {

@@ -1,7 +1,7 @@
 //! Looks up the systems that this `dst` can run, by name or for a scenario, and checks the names of their planted bugs.
 
 use std::collections::BTreeMap;
-use std::sync::{LazyLock, Mutex, OnceLock, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use seedbed::scenario::{Draft, suggest};
 use seedbed::system::{Description, PlantedInfo};
@@ -88,11 +88,14 @@ impl<'a> Registry<'a> {
     /// The built-in systems, without the declarations of any scenario. A registered system hides a built-in one of the
     /// same name.
     pub(crate) fn built_in(&self) -> impl Iterator<Item = &Entry<'a>> {
-        static ALL: LazyLock<Vec<Entry<'_>>> = LazyLock::new(|| {
-            let systems = programs::plugin().into_iter().flat_map(|plugin| plugin.systems());
-            systems.map(|system| Entry::new(Box::leak(system))).collect()
-        });
-        ALL.iter().filter(|entry| self.get(&entry.description.name).is_none()).map(|entry| -> &Entry<'a> { entry })
+        static ALL: OnceLock<Vec<Entry<'_>>> = OnceLock::new();
+        let entry = |system: Box<dyn DynSystem>| Entry::new(Box::leak(system));
+        let all =
+            programs::plugin().map(|plugin| ALL.get_or_init(|| plugin.systems().into_iter().map(entry).collect()));
+        all.into_iter()
+            .flatten()
+            .filter(|entry| self.get(&entry.description.name).is_none())
+            .map(|entry| -> &Entry<'a> { entry })
     }
 
     /// Whether the name refers to a built-in system, whose executables the scenario itself declares.

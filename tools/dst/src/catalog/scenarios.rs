@@ -293,7 +293,13 @@ fn unusable(draft: &Draft, system: &Description) -> Vec<Diagnostic> {
 }
 
 /// The error for a system that this `dst` does not have. For a built-in one, another `dst` may take over instead.
-fn missing_system(name: &str, registry: &Registry<'_>) -> Diagnostic {
+fn missing_system(name: &str, draft: &Draft, registry: &Registry<'_>) -> Diagnostic {
+    // The other `dst` would find the pipe empty.
+    let is_pipe = fs::metadata(draft.source().path()).is_ok_and(|file| !file.is_file());
+    if is_pipe && registry.is_built_in(name) && programs::are_delegated() {
+        let error = Diagnostic::error("expected a scenario for programs in a regular file, found a pipe");
+        return error.label("another executable must read it again").help("write the scenario to a file");
+    }
     if registry.is_built_in(name)
         && let Err(BadInput { title, help }) = programs::require("this scenario")
     {
@@ -325,7 +331,7 @@ fn examine_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Examined<'a> 
     if let (Some((name, place)), None) = (system, entry)
         && !name.is_empty()
     {
-        let problem = missing_system(&name, registry).at(place);
+        let problem = missing_system(&name, draft, registry).at(place);
         let all = findings.diagnostics().iter().cloned().chain([problem]);
         findings = ScenarioError::new(draft.source().clone(), all.collect());
     }

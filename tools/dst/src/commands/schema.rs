@@ -23,9 +23,7 @@ the Seedbed book. The schema includes the parameters of the systems, so regenera
 ///
 /// If the output cannot be written.
 pub(crate) fn run(registry: &Registry<'_>, console: &Console) -> Result<Exit> {
-    if programs::are_delegated() {
-        programs::require("the schema")?;
-    }
+    programs::prefer("the schema")?;
     let entries = registry.entries().iter().chain(registry.built_in());
     let systems: Vec<&dyn DynSystem> = entries.map(|entry| entry.system).collect();
     let schema = seedbed::scenario::schema(&systems);

@@ -95,8 +95,8 @@ pub(crate) fn run(args: &ListArgs, registry: &Registry<'_>, console: &Console) -
 
     let (mut scenarios, errors) = load(&paths, registry)?;
     // Only the JSON has the packages of a scenario, which its system declares.
-    if args.json && programs::are_delegated() && scenarios.iter().any(|line| registry.is_built_in(&line.system)) {
-        programs::require("this list")?;
+    if args.json && scenarios.iter().any(|line| registry.is_built_in(&line.system)) {
+        programs::prefer("this list")?;
     }
     if paths.is_empty() && !named.is_empty() {
         scenarios.retain(|line| args.names.contains(&line.system));
