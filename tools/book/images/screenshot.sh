@@ -12,7 +12,7 @@ browser=$(type -P chromium chromium-browser google-chrome | head -n 1) || true
 [ -n "$browser" ] || { echo "expected chromium or google-chrome on PATH, found neither: install one" >&2; exit 2; }
 if [ -z "${DST:-}" ]; then
   cargo build --package seedbed-dst
-  DST=${CARGO_TARGET_DIR:-target}/debug/dst
+  DST=${CARGO_TARGET_DIR:-target}/debug/dst-programs
 fi
 dst=$(realpath "$DST")
 
@@ -34,7 +34,9 @@ flags=(--headless --disable-gpu --disable-quic --no-first-run --disable-backgrou
 
 sed -n '/^# redis.toml$/,/^```$/{/^```$/!p}' "$root/README.md" >redis.toml
 rm run.html
-PATH=$(dirname "$dst"):$PATH "$dst" explain redis.toml 0
+# The page shows commands that begin with `dst` only if that name is in PATH.
+ln -s "$dst" dst
+PATH=$PWD:$PATH dst explain redis.toml 0
 "$browser" "${flags[@]}" --window-size=1280,620 --virtual-time-budget=5000 \
   --screenshot="$root/tools/book/images/redis.png" "file://$directory/run.html"
 

@@ -1,5 +1,5 @@
 //! The differential test: one executable runs random scripts of system calls on the real kernel and in the simulator,
-//! and must print the same. The scripts are in `tests/programs/src/bin/differential`.
+//! and must print the same. The scripts are in `sim/testing/programs/src/bin/differential`.
 //!
 //! The model follows Linux 7.3. These differences are known, and the scripts avoid them or do not print them:
 //!

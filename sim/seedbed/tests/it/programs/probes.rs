@@ -1,4 +1,4 @@
-//! Small programs in C, each about one edge of Linux. `tests/programs/probes/answers.tsv` has what they print on Linux
+//! Small programs in C, each about one edge of Linux. `answers.tsv` beside their sources has what they print on Linux
 //! 7.3 with ext4, for a user without privileges. Those named `root_*` start as root, with the capabilities below.
 
 use std::process::Command;

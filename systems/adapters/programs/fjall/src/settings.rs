@@ -58,7 +58,7 @@ pub struct Settings {
     pub small_blocks: bool,
     /// No filters and no compression.
     pub plain: bool,
-    /// Whether the adapter creates the database atomically. That avoids a bug: see `found/fjall.md`.
+    /// Whether the adapter creates the database atomically. That avoids a bug that the book lists.
     pub create_once: bool,
     /// Whether the adapter syncs all directories before each open. So does that.
     pub sync_before_open: bool,

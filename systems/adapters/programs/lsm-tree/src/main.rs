@@ -17,7 +17,7 @@ const TABLE_BYTES: u64 = 8192;
 struct Settings {
     /// Whether large values are in blob files.
     blobs: bool,
-    /// Whether the adapter syncs the directory before each open. That avoids a bug: see `found/lsm-tree.md`.
+    /// Whether the adapter syncs the directory before each open. That avoids a bug that the book lists.
     sync_before_open: bool,
 }
 

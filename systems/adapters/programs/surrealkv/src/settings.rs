@@ -54,7 +54,7 @@ pub struct Settings {
     /// Cursors turn round at each entry.
     #[serde(default)]
     pub zigzag: bool,
-    /// Whether the adapter syncs the database's parent after each open. That avoids a bug: see `found/surrealkv.md`.
+    /// Whether the adapter syncs the database's parent after each open. That avoids a bug that the book lists.
     #[serde(default)]
     pub sync_parent: bool,
     /// Each maintenance is one of these.
