@@ -29,6 +29,7 @@ fn main() {
         (None, _) => "unknown".to_owned(),
     };
     println!("cargo::rustc-env=DST_COMMIT={commit}");
+    println!("cargo::rustc-env=DST_TRIPLE={}", std::env::var("TARGET").expect("Cargo sets it"));
     // Everything that moves HEAD writes to the reflog. A repository without a reflog still has HEAD.
     let head = ["logs/HEAD", "HEAD"].map(|file| git(&["rev-parse", "--git-path", file]));
     for paths in head.into_iter().chain([of_sources(&["ls-files"])]).flatten() {

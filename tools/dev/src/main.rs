@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
 const WITH_PROGRAMS: &str = "dst-programs";
+const TRIPLE: &str = env!("DST_TRIPLE");
 
 fn main() -> ExitCode {
     seedbed_tools::set_commit(env!("DST_COMMIT"));
@@ -19,7 +20,7 @@ fn main() -> ExitCode {
 
 /// Brings `dst-programs` up to date, in the profile and the target directory of this build, and returns its path.
 fn build_with_programs() -> io::Result<PathBuf> {
-    // The path is TARGET/PROFILE/build/PACKAGE/out.
+    // The path is TARGET/PROFILE/build/PACKAGE/out, with the triple after TARGET if the build has named one.
     let output = Path::new(env!("OUT_DIR")).ancestors().nth(3).expect("Cargo has chosen the path");
     let target = output.parent().expect("Cargo has chosen the path");
     let profile = match output.file_name() {
@@ -35,7 +36,11 @@ fn build_with_programs() -> io::Result<PathBuf> {
     let mut cargo = Command::new(env!("CARGO"));
     // Cargo finds the workspace and its flags from its working directory. The standard input belongs to the command.
     cargo.current_dir(env!("CARGO_MANIFEST_DIR")).stdin(Stdio::null());
-    cargo.args(["build", "--bin", WITH_PROGRAMS]).arg("--profile").arg(profile).arg("--target-dir").arg(target);
+    cargo.args(["build", "--bin", WITH_PROGRAMS]).arg("--profile").arg(profile);
+    match target.parent() {
+        Some(above) if target.ends_with(TRIPLE) => cargo.args(["--target", TRIPLE, "--target-dir"]).arg(above),
+        _ => cargo.arg("--target-dir").arg(target),
+    };
     let problem = match cargo.status() {
         Ok(status) if status.success() => return Ok(executable),
         Ok(status) => status.to_string(),
