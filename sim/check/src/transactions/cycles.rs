@@ -61,7 +61,10 @@ pub(super) fn walks(level: Level) -> Walks {
     FORMS.into_iter().find(|form| form.level == isolation).expect("each other level has a form").walks(level.order)
 }
 
-/// Finds a forbidden cycle for each violated level.
+/// Finds a forbidden cycle for each violated level, and the further kinds of cycle among other transactions.
+///
+/// A severe cycle violates all stronger levels too. If it were their only evidence, a scenario that knows it would
+/// overlook a milder anomaly with another cause.
 pub(super) fn find(index: &Index, graph: &Graph, budget: u64) -> Vec<Found> {
     let widest = walks(Isolation::Serializable.with(Order::RealTime));
     let suspects = Components::find(graph, widest, &|_| true);
@@ -70,14 +73,29 @@ pub(super) fn find(index: &Index, graph: &Graph, budget: u64) -> Vec<Found> {
     }
     let is_suspect = |node| suspects.has(node);
     let mut found = pairs::find(index, &is_suspect);
+    let mut earlier: Vec<Components> = Vec::new();
     for order in [Order::Any, Order::Session, Order::RealTime] {
         for form in FORMS {
             let walks = form.walks(order);
             let components = Components::find(graph, walks, &is_suspect);
-            let is_known = || found.iter().any(|found| found.is_forbidden_by(form.level.with(order)));
-            if components.count > 0 && !is_known() {
-                found.push(shortest(index, graph, walks, &components, order, budget));
+            if components.count == 0 {
+                continue;
             }
+            if !found.iter().any(|found| found.is_forbidden_by(form.level.with(order))) {
+                found.push(shortest(index, graph, walks, &components, order, budget));
+            } else if !earlier.is_empty() {
+                // The auxiliary nodes stay, since they also connect transactions that have no part in those cycles.
+                let is_explained =
+                    |node| (node as usize) < index.history.len() && earlier.iter().any(|it| it.has(node));
+                let rest = Components::find(graph, walks, &|node| is_suspect(node) && !is_explained(node));
+                if rest.count > 0 {
+                    let cycle = shortest(index, graph, walks, &rest, order, budget);
+                    if found.iter().all(|known| known.phenomenon != cycle.phenomenon) {
+                        found.push(cycle);
+                    }
+                }
+            }
+            earlier.push(components);
         }
     }
     found

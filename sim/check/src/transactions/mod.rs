@@ -252,8 +252,8 @@ impl Report {
 
     /// Returns a violation for each kind of anomaly that the level forbids. The explanations call the level `name`.
     ///
-    /// The [worst](Report::worst) anomaly comes first, so no violation has an earlier time than it. Cycles are not
-    /// searched for on behalf of a level that a more severe anomaly has already violated.
+    /// The [worst](Report::worst) anomaly comes first, so no violation has an earlier time than it. A milder cycle
+    /// is reported beside a more severe one only if none of its transactions is on a severe cycle.
     pub fn violations(&self, level: Level, name: &str) -> Violations {
         let first = self.worst(level).map_or(0, |worst| worst.at);
         let violation = |anomaly: &Anomaly| {

@@ -231,3 +231,21 @@ fn each_anomaly_is_explained() {
         cases.into_iter().map(|(name, history)| format!("# {name}\n{}\n", explained(history))).collect();
     insta::assert_snapshot!(texts.join("\n"));
 }
+
+#[test]
+fn a_read_skew_does_not_hide_a_write_skew_on_other_keys() {
+    let append = |key| Access::Append { key, value: 1 };
+    let list = |key, found: &[u64]| Access::List { key, found: Some(found.to_vec()) };
+    let all = [
+        vec![append(1), append(2)],
+        vec![list(1, &[]), list(2, &[1])],
+        vec![list(3, &[]), append(4)],
+        vec![list(4, &[]), append(3)],
+    ];
+    let committed =
+        |(process, accesses)| Transaction { process, invoked: 0, accesses, status: Status::Committed { at: 10 } };
+    let history = Vec::from_iter((0..).zip(all).map(committed));
+    let names = |history| Vec::from_iter(check(history, 1_000).anomalies.iter().map(|anomaly| anomaly.name()));
+    assert_eq!(names(&history[..2]), ["G-single"]);
+    assert_eq!(names(&history), ["G-single", "G2-item"]);
+}
