@@ -280,7 +280,7 @@ async fn answer(thread: &Thread, memory: &VirtualMemory, slices: &mut Slices, wa
         return slices.spend(thread, CALL_STEPS);
     };
 
-    // If the runtime of Go or Java has begun to print a crash report, this call may show that the report is complete.
+    // If a runtime has begun to print a crash report, this call may show that the report is complete.
     if !thread.unfinished.report.borrow().is_empty() {
         runtimes::before_call(thread, call, args);
         if thread.task.has_exited() {

@@ -9,7 +9,7 @@
 //! | `leaks` | the goroutines that a test leaves blocked |
 //! | `goroutines` | the stacks of the goroutines of a Go program |
 //! | `panics` | how the panic of a Rust program is noticed |
-//! | `runtimes` | how a panic of Go and an uncaught exception of Java are noticed |
+//! | `runtimes` | how a panic of Go and an uncaught exception of Java or Python are noticed |
 //! | `sanitizers` | the reports of Go's race detector and of the other sanitizers |
 //! | `assertions` | the lines of Antithesis' SDK |
 

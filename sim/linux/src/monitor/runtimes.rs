@@ -1,4 +1,4 @@
-//! Detects the crash reports of Go and the JVM in a program's output: panics, fatal errors and uncaught exceptions.
+//! Detects the crash reports of Go, the JVM and CPython: panics, fatal errors and uncaught exceptions.
 //!
 //! Each begins with a write that only the runtime makes in this form. The rest is what the same thread writes until it
 //! exits or waits.
@@ -20,6 +20,10 @@ const GO_EXIT_CODE: u8 = 2;
 /// The JVM begins a report with a single write of `Exception in thread "NAME" `.
 const JAVA_EXCEPTION: &str = "Exception in thread \"";
 
+/// CPython's `threading.excepthook` begins with a write of `Exception in thread NAME:` and a line break. If standard
+/// error is unbuffered, this prefix is a write of its own.
+const PYTHON_EXCEPTION: &str = "Exception in thread ";
+
 /// The prefixes of the functions that only report a failure, and so are not blamed for it.
 const GO_RUNTIME: [&str; 6] = ["panic", "runtime.", "internal/", "sync.", "log.", "testing."];
 const JAVA_RUNTIME: [&str; 4] = ["java.", "javax.", "jdk.", "sun."];
@@ -33,7 +37,7 @@ const MAX_FRAMES: usize = 12;
 #[derive(Debug, PartialEq)]
 struct Frame<'a> {
     function: &'a str,
-    /// `FILE:LINE`, or what Java has in its place.
+    /// `FILE:LINE`, or what Java or Python has in its place.
     site: &'a str,
 }
 
@@ -53,7 +57,9 @@ pub(super) fn collect(thread: &Thread, bytes: &[u8]) {
     let mut report = thread.unfinished.report.borrow_mut();
     let begins_go = bytes == GO_PANIC.as_bytes() || bytes == GO_FATAL.as_bytes();
     let begins_java = bytes.starts_with(JAVA_EXCEPTION.as_bytes()) && bytes.ends_with(b"\" ");
-    let is_in_report = begins_go || begins_java || !report.is_empty();
+    let begins_python =
+        bytes.strip_prefix(PYTHON_EXCEPTION.as_bytes()).is_some_and(|rest| rest.is_empty() || rest.ends_with(b":\n"));
+    let is_in_report = begins_go || begins_java || begins_python || !report.is_empty();
     if is_in_report && report.len() < MAX_REPORT && !thread.process.program().allows_panics {
         report.push_str(&String::from_utf8_lossy(&bytes[..bytes.len().min(MAX_REPORT)]));
     }
@@ -62,7 +68,7 @@ pub(super) fn collect(thread: &Thread, bytes: &[u8]) {
 /// Fails the node if the call that the thread is about to make ends its report.
 #[cold]
 pub(crate) fn before_call(thread: &Thread, call: Sysno, [first, second, ..]: [usize; 6]) {
-    let report = thread.unfinished.report.borrow().clone();
+    let report = without_colors(&thread.unfinished.report.borrow());
     let crash = if report.starts_with(JAVA_EXCEPTION) {
         let exits = matches!(call, Sysno::exit | Sysno::exit_group);
         // The main thread of a JVM does not exit, but waits for the others.
@@ -70,6 +76,8 @@ pub(crate) fn before_call(thread: &Thread, call: Sysno, [first, second, ..]: [us
         let waits = call == Sysno::futex && [libc::FUTEX_WAIT, libc::FUTEX_WAIT_BITSET].contains(&operation);
         let has_stack_trace = || report.contains("\n\tat ") && report.ends_with('\n');
         if exits || (waits && has_stack_trace()) { parse_java(&report) } else { None }
+    } else if call == Sysno::exit {
+        parse_python(&report)
     } else if call == Sysno::exit_group && first as u8 == GO_EXIT_CODE {
         parse_go(&report)
     } else {
@@ -151,9 +159,55 @@ fn parse_java(report: &str) -> Option<CrashReport<'_>> {
     })
 }
 
+/// Removes the escape sequences with which CPython 3.13 and later colours a traceback on a terminal.
+fn without_colors(report: &str) -> String {
+    let mut parts = report.split("\x1b[");
+    let first = parts.next();
+    first.into_iter().chain(parts.map(|part| part.split_once('m').map_or(part, |(_, text)| text))).collect()
+}
+
+/// Parses the report of an exception that has ended a thread of Python. Of a chain of exceptions, the last one counts.
+fn parse_python(report: &str) -> Option<CrashReport<'_>> {
+    let (thread, rest) = report.strip_prefix(PYTHON_EXCEPTION)?.split_once(":\n")?;
+    // The lines of an exception group have a margin, and the tracebacks of its members follow its own.
+    let (traceback, margin) = match rest.split_once("+ Exception Group Traceback (most recent call last):\n") {
+        Some((_, traceback)) => (traceback, "  | "),
+        None => (rest.rsplit_once("Traceback (most recent call last):\n")?.1, ""),
+    };
+    let lines = Vec::from_iter(traceback.lines().map_while(|line| line.strip_prefix(margin)));
+    let frames = Vec::from_iter(lines.iter().rev().copied().filter_map(parse_python_frame));
+    let message = lines.iter().find(|line| !line.starts_with(' '))?;
+    Some(CrashReport {
+        kind: ProgramFailure::Exception(message.split(':').next()?.to_owned()),
+        place: frames.first().map(|frame| frame.function.to_owned()),
+        what: format!("raised an uncaught exception in thread \"{thread}\": {message}"),
+        frames,
+    })
+}
+
+/// Parses a frame of Python: `File "PATH", line N, in FUNCTION`.
+fn parse_python_frame(line: &str) -> Option<Frame<'_>> {
+    let (site, function) = line.strip_prefix("  File ")?.rsplit_once(", in ")?;
+    Some(Frame { function, site })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_last_exception_of_a_python_thread_counts() {
+        let traceback = |function, error| {
+            format!("Traceback (most recent call last):\n  File \"/a.py\", line 3, in {function}\n    f()\n{error}\n")
+        };
+        let cause = traceback("load", "OSError");
+        let last = traceback("clean", "\x1b[1;35mKeyError\x1b[0m: 'cursor'");
+        let report = without_colors(&format!("Exception in thread T:\n{cause}\nDuring handling:\n\n{last}"));
+        let crash = parse_python(&report).unwrap();
+        assert_eq!(crash.kind, ProgramFailure::Exception("KeyError".to_owned()));
+        assert_eq!(crash.place.as_deref(), Some("clean"));
+        assert_eq!(parse_python("Exception in thread T:\nit was handled\n"), None);
+    }
 
     #[test]
     fn a_panic_of_go_belongs_to_the_first_frame_outside_of_its_runtime() {
