@@ -64,9 +64,6 @@ excuses! {
     FailedAction = "failed-action",
         "An action that does not succeed.",
         "It must succeed at least once in the sweep. For programs, it is refused, or a fault explains its failure.";
-    ReplacedValue = "replaced-value",
-        "A key that refuses appends after the heal.",
-        "It accepts them after a `put`, so its value may have reached a limit of its size.";
     RetriedAfterHeal = "retried-after-heal",
         "An operation of the final workload that does not succeed. It is repeated.",
         "It succeeds within `quiet`.";

@@ -85,6 +85,11 @@ impl ValueFormat {
         }
     }
 
+    /// The most bytes that a value can have.
+    pub(super) fn longest(&self) -> usize {
+        *self.bytes.end()
+    }
+
     /// Whether values of different lengths have been handed out.
     pub(super) fn has_varied(&self) -> bool {
         self.lengths.values().min() != self.lengths.values().max()

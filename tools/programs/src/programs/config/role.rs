@@ -117,6 +117,9 @@ pub(crate) struct Role {
     /// If a request states a length, as in `$8\r\n{value}`, all values have this one length, and the default is 8.
     #[schemars(range(min = 8, max = 16_777_216))]
     pub value_bytes: Option<usize>,
+    /// The most bytes that the servers keep under one key. After the heal, a key that an append could take beyond
+    /// this limit is replaced with `put` first. By default, every key must accept appends.
+    pub size_limit: Option<usize>,
     /// For the model `mutex`: whether the servers free a lock whose owner has gone, as with a lease or a session. By
     /// default, the final workload releases such a lock before it requires that the lock can be acquired.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -293,6 +296,9 @@ impl Role {
         }
         if self.value_bytes.is_some() && model == Some(Model::Counter) {
             return Some(("value_bytes", "the `{value}` of a counter is an amount"));
+        }
+        if self.size_limit.is_some() && !(self.operations.has(Kind::Put) && self.operations.has(Kind::Append)) {
+            return Some(("size_limit", "it needs the operations `put` and `append`"));
         }
         let has_locks = has_operations && model == Some(Model::Lock);
         if self.leases && !has_locks {

@@ -2,7 +2,6 @@
 
 use check::jepsen::{Model, Value};
 use check::recording::{Function, Request};
-use seedbed::system::{Excuse, note_excuse};
 use seedbed::{OpError, time};
 
 use super::{Examination, compare_replicas};
@@ -14,9 +13,6 @@ use crate::programs::clients::locks::Leftovers;
 use crate::programs::config::operations::Kind;
 use crate::programs::server;
 use crate::programs::wire::Problem;
-
-/// How often an append must fail before the recovered value is given up.
-const APPEND_ATTEMPTS: usize = 2;
 
 /// What a transaction does to which keys.
 type Steps = Vec<(Function, String)>;
@@ -37,7 +33,7 @@ impl<'a> Examination<'a> {
                 let worked = self.shortest_transaction(|steps| steps.contains(&(function, key)));
                 self.transact(&worked.unwrap_or_else(|| vec![(function, key.to_owned())])).await?;
             }
-            Function::Append if client.has(Kind::Put) => self.append_or_replace(key).await?,
+            Function::Append => self.append_within_limit(key).await?,
             _ => _ = client.write(function, key).await?,
         }
         // At the level `eventual`, a read would not have to show the write yet.
@@ -47,16 +43,19 @@ impl<'a> Examination<'a> {
         Ok(())
     }
 
-    /// Appends to a key. If that keeps failing, the value may have reached a limit of its size, and is replaced first.
-    async fn append_or_replace(&mut self, key: &str) -> Result<(), Unsuccessful> {
-        for _ in 0..APPEND_ATTEMPTS {
-            if self.client.write(Function::Append, key).await.is_ok() {
-                return Ok(());
+    /// Appends to a key. If that could exceed the scenario's `size_limit`, the contents are replaced first.
+    async fn append_within_limit(&mut self, key: &str) -> Result<(), Unsuccessful> {
+        let client = &mut self.client;
+        if let Some(limit) = client.params.roles[CLIENT].size_limit {
+            let contents = client.read(key).await?.value;
+            let names = contents.items().unwrap_or_default().iter().filter_map(Value::name);
+            let used: usize = names.map(|name| client.log.padded(name).len()).sum();
+            let longest = client.log.values.borrow().longest();
+            if used + longest > limit {
+                client.write(Function::Write, key).await?;
             }
         }
-        self.client.write(Function::Write, key).await?;
-        note_excuse(Excuse::ReplacedValue);
-        self.client.write(Function::Append, key).await.map(drop)
+        client.write(Function::Append, key).await.map(drop)
     }
 
     /// Notes the last operation, and returns whether it is the first of its kind through its server.
