@@ -1,7 +1,8 @@
 //! Virtual time, with an interface modelled on `tokio::time`. The resolution is one nanosecond, and there is no minimum
 //! sleep.
 //!
-//! [`Instant`] reads the node's monotonic clock, which never goes backwards, even across a restart. [`SystemTime`]
+//! [`Instant`] reads the node's monotonic clock, which runs on when the node's process is killed. After a power loss
+//! it starts again at zero, like `CLOCK_MONOTONIC`, so a reading from an earlier boot means nothing. [`SystemTime`]
 //! reads the node's wall clock, which may be stepped in either direction and must not be used to measure durations.
 //! Neither clock advances during a poll. The `clock` fault makes both clocks run fast or slow, which also affects
 //! sleeps and timeouts. If a clock speeds up while a timer is pending, the timer fires late. A timer never fires early.
@@ -9,7 +10,7 @@
 //! | std and tokio 1.54 | Seedbed |
 //! |---|---|
 //! | `Instant - Instant`, `duration_since`, `elapsed` saturate at zero; `checked_duration_since` returns `None` | the same |
-//! | `Instant + Duration`, `Instant - Duration` panic where `checked_add` and `checked_sub` return `None` | they saturate at the latest representable time and at the beginning of the run |
+//! | `Instant + Duration`, `Instant - Duration` panic where `checked_add` and `checked_sub` return `None` | they saturate at the latest representable time and at the node's last boot |
 //! | `SystemTime::duration_since` returns an error if time went backwards | the same |
 //! | `sleep` for zero and `sleep_until` a past deadline complete immediately, but the cooperative budget eventually makes the task yield | each yields once |
 //! | `timeout` polls the future before it checks the deadline, even if the deadline has passed | the same |
@@ -29,7 +30,7 @@ use crate::base::NodeId;
 use crate::kernel::TimerId;
 use crate::world::{self, Mutation, World};
 
-/// A reading of a node's monotonic clock. Readings of different nodes cannot be compared.
+/// A reading of a node's monotonic clock. Readings of different nodes, or of different boots, cannot be compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Instant(u64);
 
@@ -64,7 +65,7 @@ impl Instant {
         self.0.checked_add(u64::try_from(by.as_nanos()).ok()?).map(Instant)
     }
 
-    /// Subtracts a duration. Returns `None` if the result is before the beginning of the run.
+    /// Subtracts a duration. Returns `None` if the result is before the node's last boot.
     pub fn checked_sub(self, by: Duration) -> Option<Instant> {
         self.0.checked_sub(u64::try_from(by.as_nanos()).ok()?).map(Instant)
     }
@@ -75,7 +76,7 @@ impl Instant {
         Instant(nanos)
     }
 
-    /// Returns the nanoseconds since the run began, according to the node's clock.
+    /// Returns the nanoseconds since the node was last powered on, according to its clock.
     pub fn as_nanos(self) -> u64 {
         self.0
     }
@@ -83,7 +84,7 @@ impl Instant {
 
 impl Sub<Duration> for Instant {
     type Output = Instant;
-    /// Saturates at the beginning of the run.
+    /// Saturates at the node's last boot.
     fn sub(self, by: Duration) -> Instant {
         Instant(self.0.saturating_sub(nanos(by)))
     }

@@ -1,8 +1,8 @@
 //! A node's two clocks, with their skew and drift.
 //!
-//! The monotonic clock counts nanoseconds since the run began, at a rate that may drift. It never goes back, and keeps
-//! its gain or loss. The wall clock has the same rate and may be stepped. It is corrected when the drift ends, as NTP
-//! would do.
+//! The monotonic clock counts nanoseconds since the node was powered on, at a rate that may drift. It goes back only
+//! at a reboot, and keeps its gain or loss. The wall clock has the same rate and may be stepped. It is corrected when
+//! the drift ends, as NTP would do.
 
 /// A deadline this far away, 146 years, never expires.
 pub(super) const NEVER: u64 = u64::MAX / 4;
@@ -16,19 +16,32 @@ const MILLION: i128 = 1_000_000;
 pub(crate) struct Clock {
     /// The drift, in parts per million.
     drift_ppm: i64,
-    /// The true time of the last change of drift, and the monotonic reading then.
+    /// The true time of the last change of drift, and the [count](Clock::count) then.
     since: u64,
     shown: u64,
     /// The sum of the wall clock's steps.
     stepped: i64,
     /// The last correction of the wall clock.
     corrected: i64,
+    /// The count at the last reboot.
+    rebooted: u64,
 }
 
 impl Clock {
     /// The monotonic reading at a true time.
     #[inline]
     pub(crate) fn monotonic(&self, now: u64) -> u64 {
+        self.count(now) - self.rebooted
+    }
+
+    /// Starts the monotonic clock again at zero. The wall clock runs on.
+    pub(crate) fn reboot(&mut self, now: u64) {
+        self.rebooted = self.count(now);
+    }
+
+    /// The nanoseconds that the node's oscillator has counted since the run began.
+    #[inline]
+    fn count(&self, now: u64) -> u64 {
         if self.drift_ppm == 0 && self.since == self.shown { now } else { self.drifted(now) }
     }
 
@@ -47,6 +60,7 @@ impl Clock {
         if deadline >= NEVER {
             return u64::MAX;
         }
+        let deadline = deadline + self.rebooted;
         if self.drift_ppm == 0 && self.since == self.shown {
             return deadline;
         }
@@ -58,7 +72,7 @@ impl Clock {
 
     /// Wall clock minus true time.
     pub(crate) fn wall_error(&self, now: u64) -> i64 {
-        let gained = self.monotonic(now) as i64 - now as i64;
+        let gained = self.count(now) as i64 - now as i64;
         gained.saturating_sub(self.corrected).saturating_add(self.stepped)
     }
 
@@ -66,7 +80,7 @@ impl Clock {
     pub(crate) fn skew(&mut self, now: u64, step: i64, drift_ppm: i64) {
         self.stepped = self.stepped.saturating_add(step);
         if drift_ppm != 0 {
-            let shown = self.monotonic(now);
+            let shown = self.count(now);
             (self.since, self.shown) = (now, shown);
             self.drift_ppm = self.drift_ppm.saturating_add(drift_ppm);
             if self.drift_ppm == 0 {
@@ -83,6 +97,17 @@ impl Clock {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_reboot_restarts_only_the_monotonic_clock() {
+        let mut clock = Clock::default();
+        clock.skew(0, 0, 100_000);
+        clock.reboot(1_000);
+        assert_eq!(clock.monotonic(1_000), 0);
+        assert_eq!(clock.monotonic(2_000), 1_100);
+        assert_eq!(clock.true_time_of(1_100), 2_000);
+        assert_eq!(clock.wall_error(2_000), 200);
+    }
     use proptest::prelude::*;
 
     #[test]

@@ -88,8 +88,8 @@ pub struct Kernel {
     timers: Slab<Waiter>,
     /// By node.
     cpus: Vec<Cpu>,
-    /// Whether any monotonic clock has ever drifted. Until then all of them show true time.
-    drifts: bool,
+    /// Whether the monotonic clock of any node may differ from the true time, after a drift or a reboot.
+    has_offset_clocks: bool,
 }
 
 impl Kernel {
@@ -114,7 +114,7 @@ impl Kernel {
             tasks: Slab::default(),
             timers: Slab::default(),
             cpus: Vec::new(),
-            drifts: false,
+            has_offset_clocks: false,
         };
         kernel.configure(Policy::default(), CpuModel::default());
         kernel

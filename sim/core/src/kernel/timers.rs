@@ -23,14 +23,20 @@ impl Kernel {
 
     /// Steps the wall clock of a node, and adds to the drift of both its clocks.
     pub(crate) fn skew(&mut self, node: NodeId, step: i64, drift_ppm: i64) {
-        self.drifts |= drift_ppm != 0;
+        self.has_offset_clocks |= drift_ppm != 0;
         self.cpus[node.index()].clock.skew(self.now, step, drift_ppm);
+    }
+
+    /// Starts the monotonic clock of a node again at zero.
+    pub(crate) fn reboot_clock(&mut self, node: NodeId) {
+        self.has_offset_clocks = true;
+        self.cpus[node.index()].clock.reboot(self.now);
     }
 
     /// The reading of the running node's monotonic clock.
     #[inline]
     pub(crate) fn clock_now(&self) -> u64 {
-        if self.drifts { self.drifted_now() } else { self.now }
+        if self.has_offset_clocks { self.drifted_now() } else { self.now }
     }
 
     #[inline(never)]
@@ -47,7 +53,7 @@ impl Kernel {
     /// meantime, the timer fires early, and its owner must check the clock again.
     #[inline]
     pub(crate) fn add_timer(&mut self, deadline: u64, waker: &Waker) -> TimerId {
-        let at = if self.drifts { self.true_time_of(deadline) } else { deadline };
+        let at = if self.has_offset_clocks { self.true_time_of(deadline) } else { deadline };
         self.arm((deadline < NEVER).then_some(at), waker)
     }
 

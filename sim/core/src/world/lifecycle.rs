@@ -51,7 +51,7 @@ impl World {
         self.nodes[node.index()].net_stack.is_on
     }
 
-    /// What the clock of the running node showed when its power last came back, in nanoseconds.
+    /// The virtual time at which the power of the running node last came back, in nanoseconds.
     #[inline]
     pub fn rebooted_ns(&self) -> Option<u64> {
         self.nodes.get(self.kernel.current.node.index())?.rebooted_ns
@@ -126,7 +126,8 @@ pub fn boot(node: NodeId) {
         let main = world.node(node).main.clone().filter(|_| !world.kernel.is_up(node))?;
         let incarnation = world.kernel.start_cpu(node);
         if incarnation > 1 && !world.has_power(node) {
-            world.node(node).rebooted_ns = Some(world.kernel.clock(node).monotonic(world.kernel.now));
+            world.node(node).rebooted_ns = Some(world.kernel.now);
+            world.kernel.reboot_clock(node);
         }
         world.node(node).net_stack.is_on = true;
         world.kernel.hash(Tag::Boot, u64::from(node.0), u64::from(incarnation));

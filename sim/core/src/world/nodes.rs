@@ -83,7 +83,7 @@ pub struct Node {
     pub programs: Vec<Weak<dyn RunningProgram>>,
     /// The files that its programs keep in memory. They outlive a process, but not a power loss.
     pub tmpfs: Option<Rc<dyn Any>>,
-    /// What its clock showed when the power last came back, in nanoseconds. `None` until it has rebooted.
+    /// The virtual time at which its power last came back.
     pub rebooted_ns: Option<u64>,
     /// Announces each change of its clocks by a fault.
     pub clock_changes: Rc<WaitQueue>,

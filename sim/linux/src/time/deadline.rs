@@ -13,7 +13,7 @@ use seedbed_core::api::time::{self, Instant, Sleep};
 use seedbed_core::base::wait_queue::{ANY, WaitQueue};
 use seedbed_core::world;
 
-use super::{Clock, last_boot};
+use super::{Clock, uptime_at_boot};
 
 /// The shortest interval at which a wait polls a CPU-time clock. Such a clock cannot wake anybody when it advances.
 const TICK: Duration = Duration::from_millis(4);
@@ -33,10 +33,7 @@ impl Deadline {
     /// The virtual time at which the deadline is expected, and at which a wait checks the clock again.
     fn instant(&self) -> Instant {
         match self.clock {
-            Clock::Monotonic => {
-                let (booted, uptime) = last_boot();
-                Instant::from_nanos(time::nanos(self.at).saturating_sub(uptime).saturating_add(booted))
-            }
+            Clock::Monotonic => Instant::from_nanos(time::nanos(self.at).saturating_sub(uptime_at_boot())),
             Clock::Realtime => time::now() + self.remaining(),
             Clock::Cpu(_) => time::now() + self.remaining().max(TICK),
         }

@@ -39,18 +39,16 @@ pub(crate) enum Clock {
     Cpu(Steps),
 }
 
-/// What the node's own clock and the monotonic clock showed when the node last booted, in nanoseconds. The node's clock
-/// runs on through a power loss. A kill is no boot.
+/// What the monotonic clock of programs showed when the node last booted, in nanoseconds. A kill is no boot.
 #[inline]
-fn last_boot() -> (u64, u64) {
-    world::with(|world| world.rebooted_ns()).map_or((0, UPTIME), |at| (at, UPTIME_AFTER_REBOOT))
+fn uptime_at_boot() -> u64 {
+    if world::with(|world| world.rebooted_ns()).is_some() { UPTIME_AFTER_REBOOT } else { UPTIME }
 }
 
 /// What the monotonic clock shows, in nanoseconds.
 #[inline]
 pub(crate) fn monotonic() -> u64 {
-    let (booted, uptime) = last_boot();
-    uptime + time::now().as_nanos() - booted
+    uptime_at_boot() + time::now().as_nanos()
 }
 
 /// The time that steps take on a processor that no fault slows down.

@@ -176,6 +176,8 @@ impl Invariant for FreshQueries {
 
     fn subscribe(on: &mut On<Self>) {
         on.fold::<Applied>(|this, _, event| this.applied = this.applied.max(event.index));
+        // An arrival is known by a reading of the clock, which may recur after a reboot.
+        on.fold::<seedbed::event::Crashed>(|this, moment, _| this.due.retain(|(node, _), _| *node != moment.node));
         on.note::<Queried>(|this, moment, note| {
             match *note {
                 Queried::Arrived(at) => _ = this.due.entry((moment.node, at)).or_insert(this.applied),
