@@ -34,11 +34,6 @@ pub fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
         world.record_with(NodeId::HOST, Kind::Fault, |world| {
             (text.to_owned(), Payload::Fault(traced(world, id, fault)))
         });
-        if let Some(coverage) = &mut world.coverage {
-            for &node in fault.targets().into_iter().flatten() {
-                coverage.fault(node, fault.name());
-            }
-        }
     });
     match fault {
         Fault::Crash(nodes) => world::crash(nodes, Crash::Power),

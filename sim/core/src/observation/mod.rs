@@ -2,7 +2,6 @@
 //! operations.
 
 pub mod assertion;
-pub mod coverage;
 pub mod errnos;
 pub mod event;
 mod export;

@@ -64,9 +64,7 @@ impl World {
     fn record_counted(&mut self, name: &str, key: u64, moment: &Moment, hash: u64, shown: Option<Box<Shown>>) {
         let Moment { node, group, .. } = *moment;
         self.kernel.hash(Tag::Observe, u64::from(node.0), hash ^ key);
-        if let Some(coverage) = &mut self.coverage {
-            coverage.event(node, key);
-        }
+
         if let Some(shown) = shown {
             self.trace_event(node, group, name, *shown);
         }

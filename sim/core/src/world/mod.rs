@@ -91,7 +91,6 @@ use crate::base::{Date, Effects, NodeId, content};
 use crate::devices::disk::DiskConfig;
 use crate::devices::net::{LinkConfig, Net};
 use crate::kernel::{CpuModel, Kernel, LIVELOCK_POLLS, Policy, PreemptionPlan, Preemptions};
-use crate::observation::coverage::Coverage;
 use crate::observation::errnos::EnteredCall;
 use crate::observation::history::History;
 use crate::observation::listeners::Listeners;
@@ -192,8 +191,6 @@ pub struct World {
     pub history: History,
     /// The invariants and triggers that wait for events.
     pub listeners: Listeners,
-    /// Present if the run measures its coverage.
-    pub coverage: Option<Coverage>,
     /// The counters of what faults have done.
     pub effects: Effects,
     /// What has gone wrong so far.
@@ -256,7 +253,6 @@ impl World {
             mutations: Mutations::new(config.seed, &config.planted),
             history: History::default(),
             listeners: Listeners::default(),
-            coverage: None,
             effects: Effects::default(),
             failures: Failures::new(config.checks, config.known),
             faults: Faults::default(),

@@ -47,7 +47,6 @@ pub(super) struct Capture {
 /// What a process that makes many runs applies to all their executions.
 #[derive(Clone, Default)]
 pub(super) struct Worker {
-    pub coverage: bool,
     pub code_meter: Option<Arc<CodeMeter>>,
     pub snapshots: Option<Arc<Snapshots>>,
     on_progress: Option<fn()>,
@@ -145,12 +144,6 @@ impl RunOptions {
 
 /// Options for a process that makes many runs. They do not change a digest either.
 impl RunOptions {
-    /// Sets whether to measure [`Report::coverage`](crate::Report::coverage).
-    pub fn coverage(mut self, coverage: bool) -> Self {
-        self.worker.coverage = coverage;
-        self
-    }
-
     /// Measures the code coverage of the executables, for [`Measured::code`](crate::Measured::code).
     pub fn code_meter(mut self, meter: Option<Arc<CodeMeter>>) -> Self {
         self.worker.code_meter = meter;

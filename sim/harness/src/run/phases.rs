@@ -36,7 +36,6 @@ pub(super) struct Ended<'a> {
     pub events: u64,
     pub counters: Counters,
     pub held_probes: Vec<String>,
-    pub coverage: Option<Vec<u16>>,
     pub warnings: Vec<String>,
     pub programs: ProgramsReport,
 }
@@ -292,7 +291,6 @@ impl<'a> Prepared<'a> {
                 world: world.kernel.digest.value(),
                 events: world.kernel.digest.events(),
                 counters,
-                coverage: world.coverage.take().map(|coverage| coverage.finish(&held_probes)),
                 held_probes,
                 warnings,
                 programs: ProgramsReport::at_end(world),

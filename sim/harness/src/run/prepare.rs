@@ -9,7 +9,6 @@ use seedbed_core::base::Diagnostic;
 use seedbed_core::base::seed::Seed;
 use seedbed_core::fault::Fault;
 use seedbed_core::kernel::{CpuModel, PreemptionPlan};
-use seedbed_core::observation::coverage::Coverage;
 use seedbed_core::observation::occurrence::Watch;
 use seedbed_core::trace::Recorder;
 use seedbed_core::world::{self, Config, Passthrough};
@@ -175,7 +174,6 @@ impl<'a> Run<'a> {
                 world.node(id).is_supervised = is_server && plan.run.panics == Panics::Restart;
                 world.node(id).allows_panics = plan.run.panics == Panics::Allow;
             }
-            world.coverage = self.worker.coverage.then(|| Coverage::new(nodes.len()));
             world.host.code_meter.clone_from(&self.worker.code_meter);
             if plan.run.failpoints {
                 world.probes.enable_failpoints(world.seed);

@@ -89,9 +89,6 @@ pub struct Report {
     /// The names of the `sometimes!` and `reachable!` probes that held, including the corresponding assertions of
     /// programs.
     pub held_probes: Vec<String>,
-    /// The coverage as sorted hashes, if it was requested. Its features are probes that held, consecutive events of a
-    /// node, neighbouring events of two nodes, and each fault with the last event of its node.
-    pub coverage: Option<Vec<u16>>,
     /// Likely errors in the system that do not fail the run. The texts are the same for all seeds.
     pub warnings: Vec<String>,
     /// Values that the scenario drew, by key path.
@@ -234,7 +231,6 @@ impl Judged<'_> {
             events,
             counters,
             held_probes,
-            coverage,
             warnings,
             mut programs,
         } = self.ended;
@@ -274,7 +270,6 @@ impl Judged<'_> {
             counters,
             metrics: self.metrics,
             held_probes,
-            coverage,
             warnings,
             draws: run.plan.draws.clone(),
             settings: run.plan.names_of_settings(),

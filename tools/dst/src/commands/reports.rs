@@ -21,7 +21,7 @@ pub(crate) struct Reports {
     /// Print JSON, one object per line; the last object is the summary
     #[arg(long)]
     pub json: bool,
-    /// Print all scenarios, counters, percentiles, coverage and probes
+    /// Print all scenarios, counters, percentiles, probes and excuses
     #[arg(short, long, conflicts_with = "json")]
     verbose: bool,
     /// Write a JUnit report to FILE, with one test case per scenario

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `definition` | the settings that determine the runs of a sweep |
 //! | `engine` | carries out a sweep, on this host or on a cluster |
-//! | `tally`, `totals` | counts the results of runs into totals: `bugs`, `counters`, `coverage`, `obligations`, `planted`, `probes`, `unexercised`, `unmatched` |
+//! | `tally`, `totals` | counts the results of runs into totals: `bugs`, `counters`, `obligations`, `planted`, `probes`, `unexercised`, `unmatched` |
 //! | `confirm`, `canary` | repeats the run of each bug; searches for a planted bug |
 //! | `summary`, `failure` | the totals as they are reported |
 //! | `code_coverage` | the code of executables that the runs have reached, as it is reported |
@@ -24,7 +24,6 @@ pub(crate) mod cluster;
 pub(crate) mod code_coverage;
 pub(crate) mod confirm;
 mod counters;
-pub(crate) mod coverage;
 pub(crate) mod definition;
 pub(crate) mod drift;
 pub(crate) mod engine;

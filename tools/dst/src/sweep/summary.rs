@@ -16,7 +16,6 @@ use seedbed::system::{Excuse, Excuses, ObligationKind};
 use serde::Serialize;
 
 use super::code_coverage::ExecutableCoverage;
-use super::coverage::{Saturation, WINDOW};
 use super::definition::{Definition, Swept};
 use super::drift::Drift;
 use super::failure::{Failure, failure};
@@ -232,13 +231,6 @@ pub(crate) struct ScenarioRow {
     pub excuses: Excuses,
     /// The metrics of the system, in [a sample](Definition::measured_seeds) of the runs.
     pub metrics: Figures,
-    /// The number of situations that the runs reached.
-    pub situations: usize,
-    /// The number of these situations that no other scenario of the same system reached.
-    pub own_situations: usize,
-    /// Whether more seeds would reach new situations. Absent for a hundred runs or fewer.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub saturation: Option<Saturation>,
     /// Whether the sweep left the scenario early, because too many runs hung.
     pub abandoned: bool,
     /// The runs that tested nothing, if there are any. They are among the unknown ones.
@@ -435,11 +427,10 @@ fn rows(scenarios: &[Swept], totals: &Totals) -> (Vec<ScenarioRow>, BTreeMap<Str
     let mut systems: BTreeMap<&str, Metrics> = BTreeMap::new();
     let mut rows = Vec::new();
     let counters = totals.counters.by_scenario(scenarios.len());
-    for (index, ((swept, row), counters)) in scenarios.iter().zip(&totals.rows).zip(counters).enumerate() {
+    for ((swept, row), counters) in scenarios.iter().zip(&totals.rows).zip(counters) {
         let Row { counts, took, metrics, .. } = row;
         systems.entry(&swept.system).or_default().add(metrics);
         let virtual_ns = nanos(row.virtual_ns);
-        let saturation = totals.coverage.saturation(index, counts.runs);
         rows.push(ScenarioRow {
             swept: swept.clone(),
             counts: *counts,
@@ -452,21 +443,11 @@ fn rows(scenarios: &[Swept], totals: &Totals) -> (Vec<ScenarioRow>, BTreeMap<Str
             obligations: row.obligations.clone(),
             excuses: row.excuses.clone(),
             metrics: metrics.into(),
-            situations: saturation.situations,
-            own_situations: 0,
-            saturation: (counts.runs > WINDOW).then_some(saturation),
             abandoned: row.is_abandoned(),
             vacuous: row.vacuous.clone(),
             is_mostly_vacuous: false,
             unmatched_replies: row.unmatched.clone(),
         });
-    }
-
-    for system in systems.keys() {
-        let of_system = (0..scenarios.len()).filter(|index| scenarios[*index].system == *system);
-        for (index, situations) in totals.coverage.own(of_system) {
-            rows[index].own_situations = situations;
-        }
     }
 
     let system = |(name, sum): (&str, Metrics)| (name.to_owned(), SystemRow { metrics: Figures::from(&sum) });

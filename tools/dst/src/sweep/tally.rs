@@ -189,7 +189,6 @@ impl<'a> Tally<'a> {
         }
 
         totals.counters.add_run(run.scenario, &report.counters);
-        totals.coverage.add_run(run.scenario, report.coverage.as_deref().unwrap_or_default());
         for name in &report.held_probes {
             // Unlike `entry`, this copies the name only the first time.
             if let Some(runs) = totals.sometimes.get_mut(name) {

@@ -14,7 +14,6 @@ use serde::{Deserialize, Serialize};
 
 use super::bugs::Bugs;
 use super::counters::CounterTable;
-use super::coverage::Coverage;
 use super::definition::Definition;
 use super::host_files::UsedFiles;
 use super::obligations::Obligations;
@@ -33,7 +32,6 @@ pub(crate) struct Totals {
     /// One row for each scenario, in the order of the definition.
     pub rows: Vec<Row>,
     pub counters: CounterTable,
-    pub coverage: Coverage,
     /// The blocks of executables that the runs have reached, with `--coverage`.
     pub reached_code: ReachedCode,
     /// The distinct bugs.
@@ -65,7 +63,7 @@ pub(crate) struct Totals {
 }
 
 /// The version of the serialized forms of [`Totals`] and [`Definition`].
-pub(crate) const FORMAT: u32 = 8;
+pub(crate) const FORMAT: u32 = 9;
 
 impl Totals {
     /// The totals before the first run.
@@ -92,7 +90,6 @@ impl Totals {
             cost,
             rows,
             counters,
-            coverage,
             reached_code,
             bugs,
             sometimes,
@@ -115,7 +112,6 @@ impl Totals {
             row.add(&other);
         }
         self.counters.add(counters);
-        self.coverage.add(coverage);
         self.reached_code.add(reached_code);
         self.bugs.add(bugs);
         for (name, runs) in sometimes {

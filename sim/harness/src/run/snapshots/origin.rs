@@ -37,8 +37,7 @@ impl Origin {
         }
         // The plan already has the model of the file system.
         let Variant { planted, checks, reseed, lossless, model: _ } = &run.variant;
-        let mut key =
-            format!("{:?} {}", (checks, run.worker.coverage, lossless, planted, run.setup_seed()), setup_of(&run.plan));
+        let mut key = format!("{:?} {}", (checks, lossless, planted, run.setup_seed()), setup_of(&run.plan));
         let moment = match reseed {
             Some(reseed) => {
                 key += &format!("{:?}", (run.scenario.path(), run.scenario.source(), run.seed));

@@ -38,7 +38,7 @@ impl Runner for InProcess<'_> {
     fn run(&mut self, run: Run) -> Option<(RunResult, Duration)> {
         let began = Instant::now();
         let (code_meter, snapshots) = (self.code_meter.clone(), self.snapshots.clone());
-        let options = RunOptions::default().coverage(true).code_meter(code_meter).snapshots(snapshots);
+        let options = RunOptions::default().code_meter(code_meter).snapshots(snapshots);
         let mut ran = task::run(&self.tasks[run.scenario], run.seed, options);
         if let RunResult::Ended(report) = &mut ran {
             // Two reports must not differ merely because a file has grown in a directory that the run has listed.

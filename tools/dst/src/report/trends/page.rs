@@ -148,9 +148,8 @@ struct Column {
     text: fn(f64) -> String,
 }
 
-const COLUMNS: [Column; 5] = [
+const COLUMNS: [Column; 4] = [
     Column { title: "Runs", unit: "", value: |it| Some(it.runs as f64), floor: 0.0, text: whole },
-    Column { title: "Coverage", unit: "situations", value: |it| Some(it.situations as f64), floor: 0.0, text: whole },
     Column {
         title: "Consistency latency",
         unit: "p99",
@@ -205,11 +204,9 @@ fn systems(commits: &[Commit]) -> String {
         let last = series.last().unwrap_or_default();
         format!(r#"<figure><figcaption><b>{last}</b> {title}</figcaption>{plot}<div class="x">{axis}</div></figure>"#)
     };
-    let [runs_column, coverage_column, ..] = &COLUMNS;
+    let [runs_column, ..] = &COLUMNS;
     let runs = total(runs_column);
-    let situations = total(coverage_column);
     let runs = figure("runs at the last commit", &runs, runs.bars(commits));
-    let situations = figure("situations reached, summed over the scenarios", &situations, situations.line(commits));
 
     // A row for each system, with a small chart in each cell.
     let head = COLUMNS.map(|Column { title, unit, .. }| format!("<th>{title} <small>{unit}</small></th>")).concat();
@@ -230,7 +227,7 @@ fn systems(commits: &[Commit]) -> String {
         return section("systems", "Systems", "charts appear with the second commit", &table);
     }
     let keys = legend(&[("partial", "partial, or the harness failed"), ("missed", "missed a canary")]);
-    section("totals", "Across commits", &keys, &format!(r#"<div class="pair">{runs}{situations}</div>"#))
+    section("totals", "Across commits", &keys, &format!(r#"<div class="pair">{runs}</div>"#))
         + &section("systems", "Systems", "the latest value, and all commits; times are virtual", &table)
 }
 
@@ -264,15 +261,14 @@ fn idle(trends: &Trends) -> String {
     let scenarios = trends.idle_scenarios.iter().map(|idle| {
         let why = match idle.reason {
             Reason::NoOperations => "no client performed an operation",
-            Reason::NoFaults => "no situation of its own, and no fault",
-            Reason::Redundant => "no situation of its own",
+            Reason::NoFaults => "no fault was injected",
         };
-        [code(&idle.scenario), why.to_owned(), number(idle.runs), number(idle.situations.into())]
+        [code(&idle.scenario), why.to_owned(), number(idle.runs)]
     });
-    let scenarios = table("scenarios", ["scenario", "why", "runs", "situations"], scenarios);
+    let scenarios = table("scenarios", ["scenario", "why", "runs"], scenarios);
     let probes = trends.idle_probes.iter().map(|(name, at)| [escaped(name), code(at)]);
     let probes = table("probes", ["probe", "where"], probes);
-    section("idle", "Idle scenarios", "no bug in any sweep, and more seeds add no coverage", &scenarios)
+    section("idle", "Idle scenarios", "no bug in any sweep, and no operation or no fault", &scenarios)
         + &section("probes", "Probes that never held", "in any sweep", &probes)
 }
 

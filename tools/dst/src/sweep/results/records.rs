@@ -85,9 +85,8 @@ fn systems(summary: &Summary) -> BTreeMap<String, System> {
     let mut systems: BTreeMap<String, System> = BTreeMap::new();
     // A scenario whose runs all tested nothing is left out, like one that did not run.
     for row in summary.scenarios.iter().filter(|row| row.counts.runs > row.vacuous_runs()) {
-        let is_alone = !summary.scenarios.iter().any(|other| other.system == row.system && other.path != row.path);
         let system = systems.entry(row.system.clone()).or_default();
-        system.scenarios.insert(row.path.clone(), record_scenario(row, is_alone));
+        system.scenarios.insert(row.path.clone(), record_scenario(row));
     }
     for (name, system) in &mut systems {
         system.metrics = metrics(&summary.systems[name].metrics);
@@ -114,19 +113,15 @@ fn systems(summary: &Summary) -> BTreeMap<String, System> {
     systems
 }
 
-/// The record of one scenario. `is_alone` says that the sweep has no other scenario of its system, in which case it
-/// cannot tell whether the scenario is redundant.
-fn record_scenario(row: &ScenarioRow, is_alone: bool) -> Scenario {
+/// The record of one scenario.
+fn record_scenario(row: &ScenarioRow) -> Scenario {
     let known = row.counters.keys().filter_map(|name| name.strip_prefix(KNOWN)).map(record::key);
     // A run that tested nothing is not evidence that a bug is fixed.
     let runs = row.counts.runs - row.vacuous_runs();
-    let saturation = if is_alone { None } else { row.saturation };
     Scenario {
         hash: short_hash(&row.hash),
         runs,
         failed: runs - row.counts.passed,
-        situations: row.situations as u32,
-        redundant: saturation.map(|it| it.new_seeds == 0 && row.own_situations == 0),
         no_faults: row.faults() == 0,
         no_operations: row.operations() == 0,
         frozen_seed: row.frozen_seed,

@@ -64,8 +64,6 @@ pub(crate) fn ordered(mut records: Vec<Record>) -> Vec<Commit> {
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(crate) struct Measured {
     pub runs: u64,
-    /// The sum of the situations of its scenarios. Each scenario counts with the sweep in which it reached the most.
-    pub situations: u64,
     /// The metrics of its largest sweep. Sweeps without planted bugs take precedence.
     #[serde(flatten)]
     pub metrics: Metrics,
@@ -81,14 +79,11 @@ impl Commit {
     pub(crate) fn measured(&self) -> BTreeMap<&str, Measured> {
         let measure = |name: &str| {
             let mut runs = 0;
-            let mut situations = BTreeMap::new();
             for (path, scenario) in self.of(name).flat_map(|(_, system)| &system.scenarios) {
                 runs += scenario.runs;
-                let most = situations.entry(path).or_default();
-                *most = u64::from(scenario.situations).max(*most);
             }
             let (_, largest) = self.of(name).max_by_key(|(sweep, system)| (sweep.planted.is_empty(), system.runs()))?;
-            Some(Measured { runs, situations: situations.values().sum(), metrics: largest.metrics })
+            Some(Measured { runs, metrics: largest.metrics })
         };
         let names: BTreeSet<&String> = self.sweeps.iter().flat_map(|sweep| sweep.systems.keys()).collect();
         names.into_iter().filter_map(|name| Some((name.as_str(), measure(name)?))).collect()

@@ -1,4 +1,4 @@
-//! Scenarios that never find or reach anything, and probes that never held.
+//! Scenarios that never have an operation or a fault, and probes that never held.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,8 +15,6 @@ pub(crate) struct Idle {
     pub reason: Reason,
     /// In all sweeps.
     pub runs: u64,
-    /// The most that one sweep reached.
-    pub situations: u32,
 }
 
 /// Why a scenario is idle, the worst first.
@@ -25,10 +23,8 @@ pub(crate) struct Idle {
 pub(crate) enum Reason {
     /// No client made an operation.
     NoOperations,
-    /// It is redundant, and no fault was injected.
+    /// No fault was injected.
     NoFaults,
-    /// It was [redundant](super::record::Scenario::redundant) in each sweep that could tell.
-    Redundant,
 }
 
 /// The totals of one scenario over all sweeps.
@@ -37,17 +33,13 @@ struct Sum {
     /// The last commit that swept it.
     at: usize,
     runs: u64,
-    situations: u32,
     /// Whether it has shown a failure, or is a frozen run. Such a scenario is never idle.
     has_shown: bool,
     has_operations: bool,
     has_faults: bool,
-    /// Whether some sweep has found it not to be redundant. `None` if no sweep could tell.
-    is_useful: Option<bool>,
 }
 
-/// Finds the idle scenarios among those in the latest commit that swept their system. They are sorted by the reason,
-/// and then by the number of situations that they reach.
+/// Finds the idle scenarios among those in the latest commit that swept their system. They are sorted by the reason.
 pub(crate) fn scenarios(commits: &[Commit]) -> Vec<Idle> {
     let mut systems: BTreeMap<&str, BTreeMap<&str, Sum>> = BTreeMap::new();
     for (at, commit) in commits.iter().enumerate() {
@@ -57,12 +49,10 @@ pub(crate) fn scenarios(commits: &[Commit]) -> Vec<Idle> {
                 let sum = sums.entry(path).or_default();
                 sum.at = at;
                 sum.runs += scenario.runs;
-                sum.situations = sum.situations.max(scenario.situations);
                 // A frozen run and a declared failure are regression tests, which need not find anything new.
                 sum.has_shown |= scenario.failed > 0 || !scenario.accepted.is_empty() || scenario.frozen_seed.is_some();
                 sum.has_operations |= !scenario.no_operations;
                 sum.has_faults |= !scenario.no_faults;
-                sum.is_useful = sum.is_useful.max(scenario.redundant.map(|is_redundant| !is_redundant));
             }
         }
     }
@@ -73,14 +63,13 @@ pub(crate) fn scenarios(commits: &[Commit]) -> Vec<Idle> {
         for (path, sum) in sums.iter().filter(|(_, sum)| Some(sum.at) == last && !sum.has_shown) {
             let reason = match sum {
                 Sum { has_operations: false, .. } => Reason::NoOperations,
-                Sum { is_useful: Some(false), has_faults: false, .. } => Reason::NoFaults,
-                Sum { is_useful: Some(false), .. } => Reason::Redundant,
+                Sum { has_faults: false, .. } => Reason::NoFaults,
                 _ => continue,
             };
-            idle.push(Idle { scenario: (*path).to_owned(), reason, runs: sum.runs, situations: sum.situations });
+            idle.push(Idle { scenario: (*path).to_owned(), reason, runs: sum.runs });
         }
     }
-    sort::by_key(&mut idle, |idle| (idle.reason, idle.situations));
+    sort::by_key(&mut idle, |idle| idle.reason);
     idle
 }
 

@@ -84,12 +84,6 @@ pub(crate) struct Scenario {
     /// The number of these runs that did not pass.
     #[serde(default, skip_serializing_if = "is_default")]
     pub failed: u64,
-    /// The number of distinct coverage situations that its runs reached.
-    pub situations: u32,
-    /// Whether it reached nothing that other scenarios did not, and more seeds were not expected to reach more. None if
-    /// the sweep cannot tell.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub redundant: Option<bool>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub no_faults: bool,
     #[serde(default, skip_serializing_if = "is_default")]

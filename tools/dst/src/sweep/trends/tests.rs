@@ -148,13 +148,15 @@ fn a_scenario_is_idle_only_if_it_was_in_every_sweep() {
         let trends = trends(&[with(sweep(1, 0..9, 0), first), with(sweep(2, 0..9, 0), second)]);
         trends.idle_scenarios.first().map(|idle| idle.reason)
     };
-    let calm = |it: &mut Record| (scenario(it).no_faults, scenario(it).redundant) = (true, Some(true));
-    let redundant = |it: &mut Record| scenario(it).redundant = Some(true);
-    assert_eq!((of(calm, calm), of(|_| {}, calm)), (Some(Reason::NoFaults), Some(Reason::Redundant)));
-    assert_eq!(of(|it| scenario(it).no_faults = true, |it| scenario(it).no_faults = true), None);
-    assert_eq!(of(|it| scenario(it).redundant = Some(false), redundant), None);
-    assert_eq!(of(|it| scenario(it).failed = 1, redundant), None);
-    assert_eq!(of(redundant, |it| system(it).scenarios = [("b".to_owned(), scenario(it).clone())].into()), None);
+    let calm = |it: &mut Record| scenario(it).no_faults = true;
+    assert_eq!(of(calm, calm), Some(Reason::NoFaults));
+    assert_eq!(of(|_| {}, calm), None);
+    let failing = |it: &mut Record| {
+        scenario(it).no_faults = true;
+        scenario(it).failed = 1;
+    };
+    assert_eq!(of(failing, calm), None);
+    assert_eq!(of(calm, |it| system(it).scenarios = [("b".to_owned(), scenario(it).clone())].into()), None);
 }
 
 #[test]

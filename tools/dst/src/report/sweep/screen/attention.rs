@@ -54,7 +54,7 @@ pub(super) fn text(summary: &Summary, is_verbose: bool) -> String {
     if text.is_empty() { text } else { format!("{}{hint}\n{text}", "needs attention".yellow().bold()) }
 }
 
-fn topics(summary: &Summary) -> [Topic; 10] {
+fn topics(summary: &Summary) -> [Topic; 9] {
     let topic = |noun, what, items| Topic { noun, what, items, most: MAX_ITEMS, is_routine: false };
     let routine = |noun, what, items| Topic { is_routine: true, ..topic(noun, what, items) };
     let rows = || summary.scenarios.iter();
@@ -84,8 +84,7 @@ fn topics(summary: &Summary) -> [Topic; 10] {
         )
     });
     let never = summary.never.iter().map(|never| format!("{}! {}  {}", never.kind, never.name, never.at));
-    let saturated = rows().filter(|row| row.saturation.is_some_and(|saturation| saturation.new_seeds == 0));
-    let saturated = saturated.map(|row| row.path.clone());
+
     [
         topic("scenario", "abandoned, because runs did not end", abandoned.collect()),
         topic("scenario", "with some runs that tested nothing, which do not count", vacuous.collect()),
@@ -96,13 +95,5 @@ fn topics(summary: &Summary) -> [Topic; 10] {
         topic("expectation", "of [expect.sweep] not met so far, and not enforced", explained(not_met)),
         topic("scenario", "whose setup takes most of the time, and could be shared", slow_setups.collect()),
         Topic { most: 0, ..routine("probe", "never held in any run", never.collect()) },
-        Topic {
-            most: 0,
-            ..routine(
-                "scenario",
-                "saturated: more seeds add no coverage, but may still find rare bugs",
-                saturated.collect(),
-            )
-        },
     ]
 }

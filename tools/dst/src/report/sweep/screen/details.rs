@@ -1,8 +1,7 @@
-//! What `--verbose` adds: the scenarios, the counters, the percentiles of the metrics, and the coverage.
+//! What `--verbose` adds: the scenarios, the counters, and the percentiles of the metrics.
 
 use std::collections::BTreeSet;
 
-use check::sort;
 use comfy_table::{Cell, Color};
 use owo_colors::OwoColorize;
 use seedbed::fault::Fault as Kind;
@@ -12,7 +11,6 @@ use super::{colored, numbers};
 use crate::base::text;
 use crate::catalog::registry::Registry;
 use crate::report::metrics;
-use crate::sweep::coverage::{Saturation, WINDOW};
 use crate::sweep::definition::Swept;
 use crate::sweep::expect::RATED;
 use crate::sweep::summary::OPERATIONS;
@@ -22,13 +20,8 @@ use crate::sweep::summary::{ScenarioRow, Summary};
 const COLUMN: usize = 14;
 
 /// The sections, of which some may be empty.
-pub(super) fn sections(summary: &Summary, registry: &Registry<'_>, width: usize) -> [String; 4] {
-    [
-        scenarios(&summary.scenarios, width),
-        counters(summary, registry, width),
-        percentiles(summary),
-        coverage(&summary.scenarios),
-    ]
+pub(super) fn sections(summary: &Summary, registry: &Registry<'_>, width: usize) -> [String; 3] {
+    [scenarios(&summary.scenarios, width), counters(summary, registry, width), percentiles(summary)]
 }
 
 fn scenarios(rows: &[ScenarioRow], width: usize) -> String {
@@ -86,20 +79,4 @@ fn percentiles(summary: &Summary) -> String {
     let groups = summary.systems.iter().map(|(name, row)| (name.as_str(), row.metrics.lines()));
     let table = metrics::table(groups);
     if table.is_empty() { table } else { format!("{}\n{table}", metrics::head("metrics").bold()) }
-}
-
-/// The scenarios with the most new situations first.
-fn coverage(rows: &[ScenarioRow]) -> String {
-    let mut rows: Vec<_> = rows.iter().filter_map(|row| Some((&row.path, row.saturation?))).collect();
-    if rows.is_empty() {
-        return String::new();
-    }
-    sort::by_key(&mut rows, |(_, saturation)| std::cmp::Reverse(saturation.new_seeds));
-    let mut text = format!("{}\n", "coverage".bold());
-    for (path, Saturation { situations, new_seeds }) in rows {
-        let advice = if new_seeds == 0 { ": saturated, vary the scenario" } else { "" };
-        text +=
-            &format!("  {path}: {situations} situations, about {new_seeds} new in the next {WINDOW} seeds{advice}\n");
-    }
-    text
 }
