@@ -31,7 +31,8 @@ pub fn unique<O, R: Debug + Ord>(history: &[Operation<O, R>]) -> Violations {
         let (id, first, second) = (format!("{id:?}"), seconds(at.min(other)), seconds(at.max(other)));
         Some(
             Violation::new(format!("the id {id:.400} was returned at {first}, and again at {second}"))
-                .at(at.max(other)),
+                .at(at.max(other))
+                .citing(at.min(other)),
         )
     });
     repeated.collect()

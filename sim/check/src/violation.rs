@@ -24,11 +24,42 @@ pub struct Violation {
     /// The place in the code under test that has failed, such as `cache_test.go:17`, if the oracle knows it. It then
     /// distinguishes bugs instead of `site`.
     pub place: Option<Box<str>>,
+    /// What the violation is about. It is ignored by `==`.
+    pub facts: Box<Facts>,
+}
+
+/// What a violation or a failure is about, for the reports that select the relevant parts of its run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Facts {
+    /// The names of the nodes. If it has happened on one node, that is the first.
+    pub nodes: Vec<String>,
+    /// The keys of the data.
+    pub keys: Vec<String>,
+    /// The times at which the operations that show it have completed, in nanoseconds.
+    pub times_ns: Vec<u64>,
+    /// The message of the assertion or the test that has failed.
+    pub assertion: Option<String>,
+}
+
+impl Facts {
+    /// Adds a node, unless it is listed.
+    pub fn add_node(&mut self, name: &str) {
+        if self.nodes.iter().all(|known| known != name) {
+            self.nodes.push(name.to_owned());
+        }
+    }
+
+    /// Adds a key, unless it is listed.
+    pub fn add_key(&mut self, key: &str) {
+        if self.keys.iter().all(|known| known != key) {
+            self.keys.push(key.to_owned());
+        }
+    }
 }
 
 impl PartialEq for Violation {
     fn eq(&self, other: &Violation) -> bool {
-        let Violation { about, at_ns, explanation, details, site: _, place: _ } = self;
+        let Violation { about, at_ns, explanation, details, site: _, place: _, facts: _ } = self;
         (about, at_ns, explanation, details) == (&other.about, &other.at_ns, &other.explanation, &other.details)
     }
 }
@@ -39,7 +70,15 @@ impl Violation {
     pub fn new(explanation: impl Into<String>) -> Violation {
         let site = Location::caller();
         let explanation = explanation.into();
-        Violation { about: String::new(), at_ns: None, explanation, details: None, site, place: None }
+        Violation {
+            about: String::new(),
+            at_ns: None,
+            explanation,
+            details: None,
+            site,
+            place: None,
+            facts: Box::default(),
+        }
     }
 
     /// Creates a violation with a subject. `about` becomes part of the signature, so it must not depend on the seed.
@@ -52,6 +91,27 @@ impl Violation {
     #[must_use]
     pub fn at(self, at_ns: u64) -> Violation {
         Violation { at_ns: Some(at_ns), ..self }
+    }
+
+    /// Names a node that has a part in the violation.
+    #[must_use]
+    pub fn on_node(mut self, name: &str) -> Violation {
+        self.facts.add_node(name);
+        self
+    }
+
+    /// Names a key that the violation is about.
+    #[must_use]
+    pub fn on_key(mut self, key: &str) -> Violation {
+        self.facts.add_key(key);
+        self
+    }
+
+    /// Cites an earlier operation that the violation contradicts, by the time of its completion in nanoseconds.
+    #[must_use]
+    pub fn citing(mut self, completed_ns: u64) -> Violation {
+        self.facts.times_ns.push(completed_ns);
+        self
     }
 }
 

@@ -14,6 +14,13 @@ pub(crate) fn report_violation_at(about: &str, place: Option<&str>, text: String
     event::note(Reported(Violation { place: place.map(Into::into), ..Violation::about(about, text) }));
 }
 
+/// As [`report_violation`], for a test that has failed with the message `assertion`.
+pub(crate) fn report_failed_test(about: &str, assertion: &str, text: String) {
+    let mut violation = Violation::about(about, text);
+    violation.facts.assertion = Some(assertion.to_owned());
+    event::note(Reported(violation));
+}
+
 struct Reported(Violation);
 
 /// The invariant behind [`report_violation`], for [`seedbed::Manifest::named_invariant`].

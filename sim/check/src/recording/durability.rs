@@ -25,9 +25,12 @@ pub fn lost(recording: &Recording, is_final: impl Fn(&Request) -> bool) -> Viola
             } else if is_final(request) {
                 let is_read = |append: &Value| value.items().unwrap_or_default().contains(append);
                 let missing = committed.iter().find(|(end, append, _)| *end < request.invoked && !is_read(append));
-                violations.extend(missing.map(|(_, append, writer)| {
+                violations.extend(missing.map(|(end, append, writer)| {
                     let append = describe(key, Some(append), Numbers::default());
-                    Violation::about("lost", format!("the final read at {at} lacks {append}, from {writer}")).at(at.ns)
+                    Violation::about("lost", format!("the final read at {at} lacks {append}, from {writer}"))
+                        .at(at.ns)
+                        .citing(end.ns)
+                        .on_key(key)
                 }));
             }
         }

@@ -48,7 +48,7 @@ pub fn check(recording: &Recording) -> Violations {
                     after.at,
                     show_last(commands)
                 );
-                violations.add(Violation::about("differs", text).at(after.at.ns));
+                violations.add(Violation::about("differs", text).at(after.at.ns).on_node(server));
             }
         }
     }

@@ -91,7 +91,13 @@ fn first_disagreement(numbered: &[Sighting<'_>]) -> Option<Violation> {
             } else {
                 continue;
             };
-            return Some(Violation::about("disagreement", text).at(sighting.at.ns));
+            return Some(
+                Violation::about("disagreement", text)
+                    .at(sighting.at.ns)
+                    .citing(same_value.at.ns)
+                    .citing(same_number.at.ns)
+                    .on_key(key),
+            );
         }
     }
     None
@@ -120,7 +126,8 @@ fn first_disorder(recording: &Recording) -> Option<Violation> {
             if number < floor || (number == floor && request.function != Function::Read) {
                 let how = if number < floor { "has decreased" } else { "has not increased with a write" };
                 let text = format!("the {scale} {how}\n  {floor} in {earlier}\n  {number} in {request}, begun later");
-                found.add(Violation::about("order", text).at(at.ns));
+                let (before, _) = earlier.success().expect("it has a number");
+                found.add(Violation::about("order", text).at(at.ns).citing(before.ns).on_key(&request.key));
             }
         }
     }

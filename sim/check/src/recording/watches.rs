@@ -156,8 +156,9 @@ impl<'r, 'c> Audit<'r, 'c> {
 
     fn deliver(&mut self, new: &'r Notification, seen: &mut BTreeSet<(&'r str, Option<&'r Value>, Numbers)>) {
         let subscription = self.subscription;
-        let broken =
-            |about, how: &str| Violation::about(about, format!("{subscription} delivered {new}, {how}")).at(new.at.ns);
+        let broken = |about, how: &str| {
+            Violation::about(about, format!("{subscription} delivered {new}, {how}")).at(new.at.ns).on_key(&new.key)
+        };
         let Some(change) = self.change_of(new) else {
             return self.violations.add(broken("phantom", "although no client had made that change"));
         };
@@ -239,10 +240,10 @@ impl<'r, 'c> Audit<'r, 'c> {
             let shown = || describe(change.key, change.value, change.numbers);
             if let Some(later) = self.first_successor(change) {
                 let text = format!("{subscription} skipped {}, but delivered a later change, {later}", shown());
-                self.violations.add(Violation::about("gap", text).at(later.at.ns));
+                self.violations.add(Violation::about("gap", text).at(later.at.ns).on_key(change.key));
             } else if let Some(due) = subscription.due.filter(|due| change.deadline < *due) {
                 let text = format!("{subscription} is still open, but has not delivered {}", shown());
-                self.violations.add(Violation::about("stalled", text).at(due.ns));
+                self.violations.add(Violation::about("stalled", text).at(due.ns).on_key(change.key));
             }
         }
     }

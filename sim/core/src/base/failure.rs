@@ -6,10 +6,10 @@ use std::fmt::Display;
 
 use check::linearizable::Explanation;
 use check::transactions::Cycle;
-use check::{Details, Violation};
+use check::{Details, Facts, Violation};
 use serde::{Deserialize, Serialize};
 
-use super::glob_matches;
+use super::{Secrets, glob_matches};
 pub use kind::{FailureKind, Limit, ProcessEnd, ProgramFailure, Requirement, VACUOUS};
 
 /// A failure of a run, such as a violated invariant or a panic.
@@ -35,18 +35,24 @@ pub struct Failure {
     pub at_ns: u64,
     /// A human-readable explanation of the failure.
     pub explanation: String,
-    /// The explanation as data, if the check provides it. It is available only in the process that executed the run.
-    #[serde(skip)]
+    /// The explanation as data, if the check provides it.
     pub details: Option<Box<Details>>,
-    /// The events that the violated invariant subscribes to. Like `details`, they are not serialized.
-    #[serde(skip)]
-    pub subscriptions: Vec<&'static str>,
+    /// The events that the violated invariant subscribes to.
+    pub subscriptions: Vec<String>,
+    /// The nodes, keys, times and assertion that the failure is about.
+    pub facts: Facts,
 }
 
 impl Failure {
     /// Creates a failure that has no details, and whose identity equals its signature.
     pub fn new(kind: FailureKind, at_ns: u64, explanation: impl Into<String>) -> Failure {
         let signature = kind.to_string();
+        let mut facts = Facts { nodes: kind.waiting_nodes().to_vec(), ..Facts::default() };
+        match &kind {
+            FailureKind::ProgramDeadlock { node, .. } => facts.add_node(node),
+            FailureKind::Assertion { name } => facts.assertion = Some(name.clone()),
+            _ => {}
+        }
         Failure {
             kind,
             identity: signature.clone(),
@@ -55,6 +61,7 @@ impl Failure {
             explanation: explanation.into(),
             details: None,
             subscriptions: Vec::new(),
+            facts,
         }
     }
 
@@ -63,12 +70,28 @@ impl Failure {
     pub fn of_violation(oracle: &str, violation: &Violation, at_ns: u64, explanation: String) -> Failure {
         let Violation { about, details, site, place, .. } = violation;
         let kind = FailureKind::Violation { oracle: oracle.to_owned(), about: about.clone() };
-        let failure = Failure { details: details.clone(), ..Failure::new(kind, at_ns, explanation) };
+        let mut facts = Facts::clone(&violation.facts);
+        facts.times_ns.extend(violation.at_ns);
+        let failure = Failure { details: details.clone(), facts, ..Failure::new(kind, at_ns, explanation) };
         match place {
             Some(place) => failure.refined(place),
             // The checkers that give details report all violations from one line.
             None if details.is_some() => failure,
             None => failure.reported_at(site.file(), site.line()),
+        }
+    }
+
+    /// Names the node on which the failure has happened.
+    pub(crate) fn locate(&mut self, node: String) {
+        self.facts.nodes.retain(|other| *other != node);
+        self.facts.nodes.insert(0, node);
+    }
+
+    /// Hides secrets in all text that may come from the code under test.
+    pub(crate) fn mask(&mut self, secrets: &Secrets) {
+        secrets.mask(&mut self.explanation);
+        for text in self.facts.assertion.iter_mut().chain(&mut self.facts.keys) {
+            secrets.mask(text);
         }
     }
 

@@ -15,8 +15,8 @@ use std::any::{TypeId, type_name};
 use std::marker::PhantomData;
 
 pub use ::check::{
-    Details, Findings, Invocation, Missed, Violation, Violations, eventual, kafka, linearizable, ordered, recording,
-    replies, sessions,
+    Details, Facts, Findings, Invocation, Missed, Violation, Violations, eventual, kafka, linearizable, ordered,
+    recording, replies, sessions,
 };
 
 use crate::api::event::On;

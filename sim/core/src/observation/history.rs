@@ -118,6 +118,12 @@ impl Entry {
         self.op.op_class()
     }
 
+    /// The key on which the operation acts, as text.
+    pub fn key(&self) -> Option<String> {
+        let key = export::split_key(self.op.exported(), self.kind).0?;
+        Some(key.as_str().map_or_else(|| key.to_string(), str::to_owned))
+    }
+
     fn line(&self, node: String) -> Line {
         let (model, level) = self.op.checked_as();
         let (key, mut argument) = export::split_key(self.op.exported(), self.kind);

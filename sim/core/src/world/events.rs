@@ -214,7 +214,11 @@ fn fail(owner: &'static str, scope: Scope, moment: &Moment, violation: &Violatio
             scope == Scope::System || world.nodes.get(moment.node.index()).is_some_and(|node| node.role == group);
         let of = if is_default { String::new() } else { format!(", of {group}") };
         let text = format!("{node}{of}: {}", violation.explanation);
-        let failure = Failure::of_violation(owner, violation, moment.at_ns, text);
-        world.report_violation(Failure { subscriptions: world.listeners.subscriptions_of(owner), ..failure });
+        let mut failure = Failure::of_violation(owner, violation, moment.at_ns, text);
+        failure.subscriptions = world.listeners.subscriptions_of(owner).into_iter().map(str::to_owned).collect();
+        if moment.node != NodeId::HOST {
+            failure.locate(node);
+        }
+        world.report_violation(failure);
     });
 }

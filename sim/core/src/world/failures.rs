@@ -36,14 +36,18 @@ impl World {
             self.fail(failure);
         } else if self.failures.tolerated.iter().all(|earlier| earlier.signature != failure.signature) {
             self.record(NodeId::HOST, Kind::Log, |_| format!("known {}: {}", failure.signature, failure.explanation));
-            self.kernel.secrets.mask(&mut failure.explanation);
+            failure.mask(&self.kernel.secrets);
             self.failures.tolerated.push(failure);
         }
     }
 
     /// Records a failure. The first one halts the run.
     pub fn fail(&mut self, mut failure: Failure) {
-        self.kernel.secrets.mask(&mut failure.explanation);
+        failure.mask(&self.kernel.secrets);
+        let here = self.kernel.current.node;
+        if failure.facts.nodes.is_empty() && here != NodeId::HOST {
+            failure.locate(self.name_of(here));
+        }
         self.kernel.hash(Tag::Failure, 0, hash_bytes(failure.signature.as_bytes()));
         self.record_with(NodeId::HOST, Kind::Failure, |_| {
             let signature = failure.signature.clone();

@@ -52,6 +52,9 @@ impl<'a> Ended<'a> {
         if failures.is_empty() && prepared.loss().is_none() {
             failures = self.unmet_expectations();
         }
+        for failure in &mut failures {
+            complete_facts(failure, finished);
+        }
         let known = self.take_known(&mut failures);
         self.counters.extend(known.iter().map(|failure| (format!("{KNOWN}{}", failure.signature), 1)));
         let declared = if failures.iter().all(is_declared) { failures.drain(..).next() } else { None };
@@ -167,4 +170,25 @@ fn unplaced_kind(failure: &Failure, history: &History) -> Option<&'static str> {
         (entry.process, entry.invoked, entry.ended.map(|(at, _)| at)) == (step.process, step.invoked_ns, step.ended_ns)
     });
     entry.map(|entry| entry.kind)
+}
+
+/// Adds the facts that an oracle gives only indirectly: those of the operations that it cites, and the nodes of which
+/// it speaks. Most oracles are users' code, which reports a violation with one formatted sentence.
+fn complete_facts(failure: &mut Failure, run: &Finished) {
+    let Failure { facts, explanation, .. } = failure;
+    for word in explanation.split(|c: char| !c.is_alphanumeric() && !"-_".contains(c)) {
+        if run.nodes.iter().any(|node| node.name == word) {
+            facts.add_node(word);
+        }
+    }
+    sort::ascending(&mut facts.times_ns);
+    facts.times_ns.dedup();
+    for entry in run.history.entries() {
+        if entry.ended.is_some_and(|(at, _)| facts.times_ns.contains(&at)) {
+            facts.add_node(&run.name_of(entry.node));
+            if let Some(key) = entry.key() {
+                facts.add_key(&key);
+            }
+        }
+    }
 }

@@ -178,7 +178,8 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
         "identity": failure.map(|failure| &failure.identity),
         "at_ns": failure.map(|failure| failure.at_ns),
         "explanation": failure.map(|failure| &failure.explanation),
-        "also": Vec::from_iter(report.later_failures.iter().map(failure_object)),
+        "facts": failure.map(|failure| &failure.facts),
+    "also": Vec::from_iter(report.later_failures.iter().map(failure_object)),
         "declared": report.declared.as_ref().map(failure_object),
         "known": Vec::from_iter(report.known.iter().map(failure_object)),
         "vacuous": report.vacuous.as_ref().map(failure_object),
@@ -219,8 +220,8 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
 
 /// A failure as JSON. It has the signature instead of the kind, because the fields of a kind are not a stable
 /// interface.
-fn failure_object(Failure { signature, identity, at_ns, explanation, .. }: &Failure) -> serde_json::Value {
-    json!({ "signature": signature, "identity": identity, "at_ns": at_ns, "explanation": explanation })
+fn failure_object(Failure { signature, identity, at_ns, explanation, facts, .. }: &Failure) -> serde_json::Value {
+    json!({ "signature": signature, "identity": identity, "at_ns": at_ns, "explanation": explanation, "facts": facts })
 }
 
 /// Why the history is not linearizable, if that is a failure of the run.

@@ -36,8 +36,8 @@ fn node_to_inspect(subject: &Subject<'_>, report: &Report, failure: &Failure) ->
         return Some(node.clone());
     }
     let nodes = recording::nodes(task.system, &task.plan(report.seed).ok()?).ok()?;
-    let mut words = failure.explanation.lines().next()?.split([' ', ':']);
-    let named = words.find_map(|word| nodes.iter().find(|node| *node == word));
+    // A history shows its violation on a client, whichever server has caused it.
+    let named = failure.facts.nodes.first();
     let has_shell = |node: &&String| !node.starts_with("client-") || is_suite_failure(&failure.kind);
     named.filter(has_shell).or(nodes.first()).cloned()
 }

@@ -25,7 +25,7 @@ use crate::programs::config::events;
 use crate::programs::config::params::Params;
 use crate::programs::config::suite::Suite;
 use crate::programs::setup;
-use crate::violations::report_violation_at;
+use crate::violations::report_failed_test;
 
 /// How many lines of output explain a suite that has no proper result.
 const LAST_LINES: usize = 8;
@@ -202,7 +202,7 @@ fn judge(suite: &Suite, result: Result<Vec<Test>, Incomplete>, when: When) {
         if when == When::DuringFaults && !is_tolerant {
             return note_excuse(Excuse::TestDuringFaults);
         }
-        report_violation_at(&(about + suffix), None, format!("{subject} failed {moment}: {message}"));
+        report_failed_test(&(about + suffix), message, format!("{subject} failed {moment}: {message}"));
     };
     match result {
         // The tolerant tests have not passed then.

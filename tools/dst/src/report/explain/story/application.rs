@@ -40,9 +40,7 @@ impl<'f> Application<'f> {
     pub(super) fn of(facts: &'f Facts<'f>) -> Option<Application<'f>> {
         let calls = facts.run.has_suite.then(|| calls::of(&facts.run.records[..facts.at]))?;
         let last_execution = facts.events(exchange::is_invocation).next()?;
-        // The name of a test is a part of the signature, and may have colons itself.
-        let Failure { explanation, signature, .. } = facts.failure;
-        let assertion = explanation.splitn(3 + signature.matches(": ").count(), ": ").last()?;
+        let assertion = facts.failure.facts.assertion.as_ref().unwrap_or(&facts.failure.explanation);
         let clues = Clues::of(assertion, &calls, last_execution);
         let first_fault = facts.faults().next().map_or(facts.at, |fault| fault.event);
         let interactions = interactions::of(facts, &calls);

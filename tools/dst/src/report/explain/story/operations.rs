@@ -1,6 +1,5 @@
 //! The rules for the *cited* operations, which are the client operations that a failure is about.
 
-use seedbed::Stamp;
 use seedbed::check::Invocation;
 use seedbed::history::{Ended, Line, OpClass};
 use seedbed::trace::{Kind, Payload};
@@ -48,7 +47,7 @@ pub(super) fn cited(facts: &Facts<'_>) -> Vec<usize> {
 }
 
 /// Guesses the operations of a failure that has no details. In order of preference, these are the operations of waiting
-/// clients, those whose completion times occur in the explanation, or the one that is under way on the failing node.
+/// clients, those that the failure cites, or the one that is under way on the failing node.
 fn implied(facts: &Facts<'_>) -> Vec<usize> {
     let (failure, history) = (facts.failure, facts.history);
     let latest =
@@ -60,7 +59,7 @@ fn implied(facts: &Facts<'_>) -> Vec<usize> {
         return stuck.into_iter().take(2).collect();
     }
 
-    let is_named = |at: u64| failure.explanation.contains(&format!(" {}", Stamp(at)));
+    let is_named = |at: u64| failure.facts.times_ns.contains(&at);
     let mut named = latest(&|line| line.ended_ns.is_some_and(is_named));
     named.truncate(MAX_CITED);
     if named.is_empty() {

@@ -15,7 +15,7 @@ const RECENT: usize = 24;
 
 /// Whether the violated invariant subscribes to the event of a record.
 pub(super) fn is_observed(facts: &Facts<'_>, record: &Record) -> bool {
-    record.event().is_some_and(|event| facts.failure.subscriptions.contains(&&*event.name))
+    record.event().is_some_and(|event| facts.failure.subscriptions.contains(&event.name))
 }
 
 /// Whether a record is a *step*: a message with data, or an event of a layer that the check observes. The layer is the
@@ -63,19 +63,18 @@ pub(super) fn reactions(facts: &Facts<'_>) -> Vec<Group> {
     singletons(by_name.iter().map(|events| events[0]).filter(is_later))
 }
 
-/// The last steps of each kind on the failing node, and on the nodes that the explanation names. A liveness failure has
+/// The last steps of each kind on the failing node, and on the nodes that the failure names. A liveness failure has
 /// no node, so it gets the last steps of the whole system, which show what the system keeps repeating.
 pub(super) fn of_suspects(facts: &Facts<'_>) -> Vec<Group> {
     let Some(failing) = facts.node else {
         return varied(facts, facts.events(|record| record.kind != Kind::Send && is_step(facts, record)), 1);
     };
-    let words = Vec::from_iter(facts.failure.explanation.split(|c: char| !c.is_alphanumeric() && c != '-'));
-    let named = facts.run.nodes.iter().map(String::as_str).filter(|node| *node != failing && words.contains(node));
+    let named = facts.run.nodes.iter().filter(|node| *node != failing && facts.failure.facts.nodes.contains(node));
     // If a client has got a wrong result, the story has its operations already, and the suspect is the server that
     // answered.
     let nodes = match facts.cited.first() {
         Some(&op) if facts.failure.details.is_some() => Vec::from_iter(exchange::server(facts.run, &facts.history[op])),
-        _ => [failing].into_iter().chain(named).collect(),
+        _ => [failing].into_iter().chain(named.map(String::as_str)).collect(),
     };
     // An old event may describe a state that still holds, such as a vote, but an old message has been dealt with.
     let steps = |node: &&str| {
