@@ -13,14 +13,14 @@ from dataclasses import dataclass
 import seedbed
 from seedbed import Fail, Guarantee, Reply, Unknown
 
-SNAPSHOTS = Guarantee("a revision has the same contents at all times and on all members")
-OPTIONS = Guarantee("the options of a range select from the plain range")
-TRANSACTIONS = Guarantee("a transaction sees its own changes")
-EVENTS = Guarantee("an event continues the previous event of its key")
-PROGRESS = Guarantee("a progress notification follows the events up to its revision")
-LEASE_LASTS = Guarantee("the keys of a lease stay for its time to live")
-RENEWAL_LASTS = Guarantee("the keys of a renewed lease stay for its time to live")
-LEASE_ENDS = Guarantee("the keys of a lease vanish together, and for good")
+SNAPSHOTS = Guarantee("a revision has the same contents at all times and on all members", needs=["ranges"])
+OPTIONS = Guarantee("the options of a range select from the plain range", needs=["ranges"])
+TRANSACTIONS = Guarantee("a transaction sees its own changes", needs=["ranges"])
+EVENTS = Guarantee("an event continues the previous event of its key", needs=["watch"])
+PROGRESS = Guarantee("a progress notification follows the events up to its revision", needs=[])
+LEASE_LASTS = Guarantee("the keys of a lease stay for its time to live", needs=["lease"])
+RENEWAL_LASTS = Guarantee("the keys of a renewed lease stay for its time to live", needs=[])
+LEASE_ENDS = Guarantee("the keys of a lease vanish together, and for good", needs=["lease"])
 
 # These requests are refused before they are proposed.
 REFUSALS = ("rpc not supported for learner", "too many requests", "revision has been compacted")
@@ -162,6 +162,7 @@ class Etcd(seedbed.Client):
                     latest[pair["key"]], delivered = pair, number
             if not events:
                 announced = revision(result)
+                PROGRESS.expect()
 
     def check_event(self, event, previous):
         """`previous` is the pair of the last event of the same key."""
@@ -271,6 +272,7 @@ class Etcd(seedbed.Client):
         if "result" not in response:
             raise Unknown(response)
         if int(response["result"].get("TTL", 0)) > 0:
+            RENEWAL_LASTS.expect()
             lease.promise = RENEWAL_LASTS, max(lease.promise[1], began + lease.ttl)
         return f"renewed {number} for {response['result'].get('TTL', 0)} s"
 

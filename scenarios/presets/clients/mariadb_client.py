@@ -141,7 +141,10 @@ class MariaDb(sql.Client):
             report = self.run("CHECK TABLE entries, lists")
         except sql.Conflict:
             return
-        sql.INTACT.check(not any("corrupt" in text.lower() for *_, text in report), report=report)
+        is_corrupt = any("corrupt" in text.lower() for *_, text in report)
+        # The server reports a check that it has refused in a row, and not with an error.
+        if is_corrupt or any(text == "OK" for *_, text in report):
+            sql.INTACT.check(not is_corrupt, report=report)
 
     def command(self):
         """Runs a statement that needs no model. An error is an acceptable reply."""

@@ -14,11 +14,11 @@ from seedbed import Fail, Guarantee, Unknown
 pymongo = seedbed.driver("pymongo", pypi="pymongo", debian="python3-pymongo")
 OperationFailure, ReadConcern = pymongo.errors.OperationFailure, pymongo.read_concern.ReadConcern
 
-CAUSAL = Guarantee("a causal session reads its writes, and never an older state")
-ONCE = Guarantee("a write that the driver retries takes effect once")
-INDEXES = Guarantee("an index finds the same documents as a scan")
-UNIQUE = Guarantee("a unique index has no value twice")
-CHANGES = Guarantee("a change stream delivers each change once, and in order")
+CAUSAL = Guarantee("a causal session reads its writes, and never an older state", needs=["causal"])
+ONCE = Guarantee("a write that the driver retries takes effect once", needs=["causal"])
+INDEXES = Guarantee("an index finds the same documents as a scan", needs=["lookup"])
+UNIQUE = Guarantee("a unique index has no value twice", needs=["lookup"])
+CHANGES = Guarantee("a change stream delivers each change once, and in order", needs=["changes"])
 
 SERVERS, ELECTION = sys.argv[1].split(","), int(sys.argv[2])
 

@@ -25,11 +25,13 @@ SERVERS, RETENTION, IS_STRICT = sys.argv[1].split(","), sys.argv[2], sys.argv[3]
 
 STREAMS = Guarantee("no stream is lost with its messages")
 SEQUENCES = Guarantee("a message keeps the sequence number of its acknowledgement")
-DEDUPLICATION = Guarantee("a message id is stored once")
-DELIVERIES = Guarantee("a consumer skips no message")
-ACKS = Guarantee("a message is not delivered after its confirmed acknowledgement") if IS_STRICT else None
-UPDATES = Guarantee("an update of a key succeeds only on its latest revision")
-REMOVALS = Guarantee("deletions and purges remove their messages for good, and no others")
+DEDUPLICATION = Guarantee("a message id is stored once", needs=["duplicate"])
+DELIVERIES = Guarantee("a consumer skips no message", needs=["consume"])
+ACKS = None
+if IS_STRICT:
+    ACKS = Guarantee("a message is not delivered after its confirmed acknowledgement", needs=["consume"])
+UPDATES = Guarantee("an update of a key succeeds only on its latest revision", needs=["update"])
+REMOVALS = Guarantee("deletions and purges remove their messages for good, and no others", needs=["remove"])
 
 REPLICAS = min(3, len(SERVERS))
 STREAM_NOT_FOUND = 10059

@@ -159,14 +159,16 @@ class Postgres(sql.Client):
 
     def check_structures(self):
         # A release before 14 lacks the second function, and an index may vanish meanwhile.
-        self.attempt(
-            "SELECT bt_index_check(indexrelid, true) FROM pg_index JOIN pg_class ON pg_class.oid = indexrelid "
-            "WHERE relnamespace = 2200 AND relam = 403 AND relkind = 'i' AND indisvalid"
-        )
+        with contextlib.suppress(sql.Rejected, sql.Conflict):
+            self.run(
+                "SELECT bt_index_check(indexrelid, true) FROM pg_index JOIN pg_class ON pg_class.oid = indexrelid "
+                "WHERE relnamespace = 2200 AND relam = 403 AND relkind = 'i' AND indisvalid"
+            )
+            # The function reports corruption with an error.
+            sql.INTACT.check(True)
         with contextlib.suppress(sql.Rejected, sql.Conflict):
             damage = self.run("SELECT * FROM verify_heapam('entries') UNION ALL SELECT * FROM verify_heapam('lists')")
             sql.INTACT.check(not damage, damage=damage)
-        sql.INTACT.check(True)
 
     @contextlib.contextmanager
     def on_standby(self):

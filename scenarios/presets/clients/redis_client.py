@@ -311,8 +311,8 @@ class Cluster(Server):
 
 
 if len(sys.argv) == 1:
-    ATOMIC = Guarantee("a transaction or a script takes effect as a whole")
-    EXPIRES = Guarantee("a key stays until it expires, and no longer")
+    ATOMIC = Guarantee("a transaction or a script takes effect as a whole", needs=["transfer"])
+    EXPIRES = Guarantee("a key stays until it expires, and no longer", needs=["expire"])
     seedbed.serve(Single)
 else:
     logging.disable()  # The driver prints a backtrace for each redirect.

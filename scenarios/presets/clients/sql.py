@@ -12,15 +12,15 @@ import zlib
 import seedbed
 from seedbed import Fail, Guarantee, Unknown
 
-ATOMIC = Guarantee("a query sees all of a transaction or nothing, and nothing that was rolled back")
-REPEATABLE = Guarantee("a snapshot does not change")
-PREDICATES = Guarantee("serializable transactions do not miss each other's insertions")
-INDEXES = Guarantee("an index agrees with its table")
-UNIQUE = Guarantee("a unique column has no duplicates")
-REFERENCES = Guarantee("a foreign key refers to a row")
-SEQUENCES = Guarantee("a sequence does not return to a committed number")
-PREPARED = Guarantee("a prepared transaction is not lost")
-INTACT = Guarantee("the server finds no corruption")
+ATOMIC = Guarantee("a query sees all of a transaction or nothing, and nothing that was rolled back", needs=["audit"])
+REPEATABLE = Guarantee("a snapshot does not change", needs=["audit"])
+PREDICATES = Guarantee("serializable transactions do not miss each other's insertions", needs=["reserve"])
+INDEXES = Guarantee("an index agrees with its table", needs=["audit"])
+UNIQUE = Guarantee("a unique column has no duplicates", needs=["audit"])
+REFERENCES = Guarantee("a foreign key refers to a row", needs=["audit"])
+SEQUENCES = Guarantee("a sequence does not return to a committed number", needs=["ticket"])
+PREPARED = Guarantee("a prepared transaction is not lost", needs=["ticket"])
+INTACT = Guarantee("the server finds no corruption", needs=["audit"])
 
 ISOLATION = os.environ.get("ISOLATION", "SERIALIZABLE")
 TWO_PHASE = float(os.environ.get("TWO_PHASE", "0.2"))
@@ -103,7 +103,9 @@ class Client(seedbed.Client):
         try:
             self.cursor.execute(statement)
         except self.driver_error as error:
-            INTACT.check(not self.is_corruption(error), statement=statement[:200], error=error)
+            # Any other error is no evidence that the data is intact.
+            if self.is_corruption(error):
+                INTACT.check(False, statement=statement[:200], error=error)
             raise self.classify(error)(str(error).strip()) from error
         return list(self.cursor.fetchall()) if self.cursor.description else self.cursor.rowcount
 

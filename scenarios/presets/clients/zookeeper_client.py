@@ -18,14 +18,14 @@ errors, protocol, security, threads = (
     sys.modules[f"kazoo.{name}"] for name in ("exceptions", "protocol.states", "security", "handlers.threading")
 )
 
-ORDER = Guarantee("the requests of a session take effect in their order")
-MONOTONIC = Guarantee("a session never sees an older state, on whichever server")
-SYNC = Guarantee("a read after a sync sees the earlier writes of its leader")
-ATOMIC = Guarantee("a multi takes effect as a whole, or not at all")
-SEQUENTIAL = Guarantee("a sequential node has a new and higher number")
-EPHEMERAL_LASTS = Guarantee("an ephemeral node stays while its session lives")
-EPHEMERAL_ENDS = Guarantee("an ephemeral node vanishes with its session")
-WATCHES = Guarantee("a watch fires before its session sees the change")
+ORDER = Guarantee("the requests of a session take effect in their order", needs=["pipeline"])
+MONOTONIC = Guarantee("a session never sees an older state, on whichever server", needs=["look"])
+SYNC = Guarantee("a read after a sync sees the earlier writes of its leader", needs=["look"])
+ATOMIC = Guarantee("a multi takes effect as a whole, or not at all", needs=["multi"])
+SEQUENTIAL = Guarantee("a sequential node has a new and higher number", needs=["member"])
+EPHEMERAL_LASTS = Guarantee("an ephemeral node stays while its session lives", needs=["member"])
+EPHEMERAL_ENDS = Guarantee("an ephemeral node vanishes with its session", needs=["dump"])
+WATCHES = Guarantee("a watch fires before its session sees the change", needs=["notify"])
 
 SERVERS = sys.argv[1].split(",")
 

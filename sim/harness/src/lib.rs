@@ -20,6 +20,8 @@ mod plugin;
 mod run;
 pub mod scenario;
 pub mod system;
+#[doc(hidden)]
+pub mod tally;
 pub mod testing;
 
 pub use plugin::ProgramsPlugin;

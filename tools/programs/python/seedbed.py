@@ -42,6 +42,9 @@ import types
 _ARGUMENTS = ("key", "old", "value", "from")
 _READS = ("read", "get")
 
+# The guarantees that need each request.
+_GUARANTEES = {}
+
 
 class Fail(Exception):
     """Says that an operation has certainly had no effect."""
@@ -89,14 +92,26 @@ class Client:
 class Guarantee:
     """A promise of the server that the client checks itself, such as `Guarantee("an index agrees with its table")`.
 
-    It is an assertion in the format of the Antithesis SDK. Create it at the top of the program, so that a sweep can
-    report it if no run has checked it.
+    It is an assertion in the format of the Antithesis SDK. Create it at the top of the program. A sweep names it if no
+    run has checked it, and is inconclusive once 20 runs should have done so.
+
+    By default, every run should. `needs` lists the requests that check it, as in `needs=["audit"]`; a run then counts
+    only if it makes one of them, or calls `expect`.
     """
 
-    def __init__(self, text):
+    def __init__(self, text, needs=None):
         self.text = text
         self._reported = set()
-        self._report(hit=False, condition=False, details={})
+        self._is_expected = needs is None
+        for request in needs or []:
+            _GUARANTEES.setdefault(request, []).append(self)
+        self._report(hit=False, condition=False, details={}, conditional=not self._is_expected)
+
+    def expect(self):
+        """Declares that this run has what the guarantee needs, and so should check it."""
+        if not self._is_expected:
+            self._is_expected = True
+            self._report(hit=False, condition=False, details={})
 
     def check(self, condition, **details):
         """Fails the run with the signature `always:TEXT` unless `condition` is true. The report shows the details."""
@@ -166,6 +181,8 @@ class _Session:
     def call(self, client, request):
         if self.is_closed:
             return
+        for guarantee in _GUARANTEES.get(request["f"], []):
+            guarantee.expect()
         method = getattr(client, request["f"].replace("-", "_"))
         result = method(*(request[name] for name in _ARGUMENTS if name in request))
         if not isinstance(result, types.GeneratorType):

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::collections::Set;
+use crate::base::collections::{Map, Set};
 
 /// The name of such a probe is this and its message. So no message is mistaken for a counter, and a scenario can be
 /// checked before a program has said which probes it has.
@@ -24,7 +24,7 @@ pub const EVENTS: [(&str, &[&str]); 3] =
 pub struct MissedProbe {
     /// The probe's name.
     pub name: String,
-    /// The kind of assertion: `sometimes` or `reachable`, or also `always` in a program.
+    /// The kind of assertion: `sometimes` or `reachable`.
     pub kind: String,
     /// The file and line of the site.
     pub at: String,
@@ -35,8 +35,10 @@ pub struct MissedProbe {
 pub struct Assertions {
     /// The names of all assertions.
     pub declared: Set<String>,
-    /// The sites that must be hit, whether or not they were.
+    /// The sites of `sometimes` and `reachable`, which must be hit, whether or not they were.
     pub required: Set<MissedProbe>,
+    /// The messages of the assertions `always` that must be evaluated, each with whether the run had what it needs.
+    pub checks: Map<String, bool>,
     /// The names of those that have held; for an `always`, of those that were reached.
     pub held: Set<String>,
 }

@@ -8,6 +8,8 @@ use std::ops::Range;
 use seedbed_core::api::history::Entry;
 use seedbed_core::base::{NodeId, Phase};
 use seedbed_core::fault::Fault;
+use seedbed_core::observation::assertion::PREFIX;
+use seedbed_core::world;
 use serde::{Deserialize, Serialize};
 
 use super::judge::Judged;
@@ -88,7 +90,10 @@ impl Judged<'_> {
         let checked = Attempts { made: 1, effective: u64::from(has_passed) };
         let check =
             |name: &String| Obligation { is_optional: true, ..Obligation::new(ObligationKind::Check, name, checked) };
-        all.extend(run.description.checks.iter().map(check));
+        let is_counted = |name: &&String| all.iter().any(|it| it.kind == ObligationKind::Check && it.name == **name);
+        let checks = Vec::from_iter(run.description.checks.iter().filter(|name| !is_counted(name)).map(check));
+        all.extend(checks);
+        all.extend(ended.of_assertions());
         // A declared failure is what its scenario is about, and ends the run early.
         if self.declared.is_some() {
             all.iter_mut().for_each(|obligation| obligation.is_optional = true);
@@ -165,6 +170,25 @@ impl Ended<'_> {
                 ),
             );
         }
+        all
+    }
+
+    /// The assertions `always` of programs, which include the guarantees of client programs.
+    fn of_assertions(&self) -> Vec<Obligation> {
+        let mut all = Vec::new();
+        world::with(|world| {
+            let assertions = &world.probes.of_programs;
+            for (message, applies) in assertions.checks.iter() {
+                let name = format!("{PREFIX}{message}");
+                if self.prepared.run.plan.expect.is_unreachable(&name) {
+                    continue;
+                }
+                let evaluated = u64::from(assertions.held.contains(&name));
+                let obligation =
+                    Obligation::new(ObligationKind::Check, message, Attempts { made: evaluated, effective: evaluated });
+                all.push(Obligation { runs: u64::from(*applies), ..obligation });
+            }
+        });
         all
     }
 

@@ -291,7 +291,7 @@ impl Judged<'_> {
     fn freeze(&self, faults: Option<&[FrozenFault]>) -> String {
         let Ended { prepared: Prepared { run, instance, injector, .. }, world, counters, .. } = &self.ended;
         let frozen = Some(format!("{world:032x}"));
-        let replay = Replay { seed: run.seed, planted: run.variant.planted.clone(), frozen, digest: None };
+        let replay = Replay { seed: run.seed, planted: run.variant.planted.clone(), frozen, ..Replay::default() };
         let mut plan = run.plan.clone().with_defaults(instance.as_ref());
         // A minimum stays only if this run failed by it: otherwise it would fail the file once a fault is removed or
         // the bug is fixed. A maximum is a guarantee of the system, and always stays.

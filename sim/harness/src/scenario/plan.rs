@@ -549,8 +549,8 @@ pub struct Weighted {
     pub what: What,
 }
 
-/// `[replay]`: one run of the scenario, usually the failing run that `dst shrink` produced.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+/// `[replay]`: one run of the scenario. With `digest` or `frozen`, the file is a saved run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Replay {
     /// The seed of the run.
@@ -560,8 +560,28 @@ pub struct Replay {
     pub planted: Vec<String>,
     /// (Unstable) The world digest of a frozen run. If it is set, the file describes only this run, whatever the seed.
     pub frozen: Option<String>,
-    /// The digest of the run. If it is set, a sweep executes only this run, and fails if the digest has changed.
+    /// The digest of the run. If it is set, a sweep executes this run, and further seeds only if it has changed.
     pub digest: Option<String>,
+    /// The scenario from which the run was frozen, shrunk or bundled, relative to the project. A search for its bug
+    /// uses that scenario, if it exists.
+    pub from: Option<String>,
+    /// The names of the faults that took effect. A search in which one of them never does is inconclusive.
+    #[serde(default)]
+    pub faults: Vec<String>,
+    /// The signature of the failure that the run had when it was saved.
+    pub failure: Option<String>,
+    /// How often a sweep had that failure: the number of failing runs, and the number of all runs.
+    pub rate: Option<[u64; 2]>,
+    /// The signatures of the other failures of that sweep, which a fix of this one need not remove.
+    #[serde(default)]
+    pub other_failures: Vec<String>,
+}
+
+impl Replay {
+    /// Whether the table records what its run did, so that a replay can be compared with it.
+    pub fn is_saved_run(&self) -> bool {
+        self.frozen.is_some() || self.digest.is_some()
+    }
 }
 
 /// `[expect]`: bounds on the counters of runs, and expected failures.

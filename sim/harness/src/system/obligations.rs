@@ -39,7 +39,7 @@ pub enum ObligationKind {
     Comparison,
     /// A client that is a program.
     ClientProgram,
-    /// A check or an invariant. It takes effect in each run that passes.
+    /// A check or an invariant. Unless its evaluations are counted, it takes effect in each run that passes.
     Check,
 }
 

@@ -1,15 +1,19 @@
 //! The test of a scenario file.
 
+use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use check::sort;
+use seedbed_core::base::Counters;
 
 use super::{Ran, Test, describe, first_failure, quoted};
 use crate::run::options::RunOptions;
+use crate::run::report::Report;
 use crate::run::{run, validate};
-use crate::scenario::{Draft, Presets, Scenario, Source};
+use crate::scenario::{Draft, Plan, Presets, Scenario, Source};
 use crate::system::DynSystem;
+use crate::tally::{Consequence, Expectations, Extent, Obligations, Shortfall, Tally, rated_failures};
 
 impl Test {
     /// Runs the scenario `file` with the system that it specifies, which must be among `systems`. `home` is the
@@ -17,8 +21,8 @@ impl Test {
     ///
     /// # Panics
     ///
-    /// Panics if the scenario is invalid, or if a run does not pass. The message contains the commands that repeat,
-    /// replay, shrink and explain that run.
+    /// Panics if the scenario is invalid, or if `dst sweep` would not pass with the same seeds. If a run fails, the
+    /// message contains the commands that repeat, replay, shrink and explain it.
     #[track_caller]
     pub fn scenario(&self, systems: &[&dyn DynSystem], home: &Path, file: &str) {
         if let Err(why) = self.try_scenario(systems, home, file) {
@@ -47,12 +51,28 @@ impl Test {
         };
         validate(system, &scenario).map_err(|error| error.to_string())?;
 
-        // A frozen file is one run, whatever the seed.
-        let is_frozen = scenario.plan(0).is_ok_and(|plan| plan.frozen().is_some());
-        let first = *self.seeds().start();
-        let seeds = if is_frozen { first..=first } else { self.seeds() };
-        let Some(failed) = first_failure(seeds, &|seed| one_run(system, &scenario, seed)) else { return Ok(()) };
-        let (with, seed) = if is_frozen { Default::default() } else { (" with seed", format!(" {}", failed.seed)) };
+        let plan = scenario.plan(0).map_err(|error| error.to_string())?;
+        let saved_run = plan.replay.as_ref().filter(|replay| replay.is_saved_run());
+        let seeds = saved_run.map_or_else(|| self.seeds(), |replay| replay.seed..=replay.seed);
+        let planted = saved_run.map_or(&[][..], |replay| &replay.planted);
+        let sums = RefCell::new(Sums::default());
+        let run_seed = |seed| match run(system, &scenario, seed, RunOptions::default().planted(planted)) {
+            Ok(report) => {
+                sums.borrow_mut().add(&plan, &report);
+                Ran {
+                    failure: report.failure.as_ref().map(describe),
+                    is_vacuous: report.is_only_vacuous(),
+                    digest: report.digest,
+                }
+            }
+            Err(error) => Ran::error(error),
+        };
+        let Some(failed) = first_failure(seeds, &run_seed) else {
+            let extent = if saved_run.is_some() { Extent::OneRun } else { Extent::Seeds };
+            return sums.borrow().judge(file, &plan, extent);
+        };
+        let (with, seed) =
+            if saved_run.is_some() { Default::default() } else { (" with seed", format!(" {}", failed.seed)) };
         let mut text = format!("FAIL {file}{with}{seed}: {}\n\nrepeat:  {}", failed.why, self.command(&failed, false));
         if failed.is_repeatable {
             for command in ["replay", "shrink", "explain"] {
@@ -63,12 +83,51 @@ impl Test {
     }
 }
 
-fn one_run(system: &dyn DynSystem, scenario: &Scenario, seed: u64) -> Ran {
-    let report = match run(system, scenario, seed, RunOptions::default()) {
-        Ok(report) => report,
-        Err(error) => return Ran::error(error),
-    };
-    Ran { failure: report.failure.as_ref().map(describe), is_vacuous: report.is_only_vacuous(), digest: report.digest }
+/// The sums over the runs of a test.
+#[derive(Default)]
+struct Sums {
+    runs: u64,
+    last_seed: Option<u64>,
+    counters: Counters,
+    obligations: Obligations,
+}
+
+impl Sums {
+    fn add(&mut self, plan: &Plan, report: &Report) {
+        // `DST_VERIFY` makes each run twice.
+        if self.last_seed == Some(report.seed) {
+            return;
+        }
+        self.last_seed = Some(report.seed);
+        self.runs += 1;
+        self.obligations.add(&report.obligations);
+        for (name, count) in report.counters.iter().chain(&rated_failures(&plan.expect, report)) {
+            *self.counters.entry(name.clone()).or_default() += count;
+        }
+    }
+
+    /// Fails if the runs, none of which has failed, fall short of what the scenario declares.
+    fn judge(&self, file: &str, plan: &Plan, extent: Extent) -> Result<(), String> {
+        let tally = Tally {
+            expectations: &Expectations::of(plan),
+            runs: self.runs,
+            counters: &self.counters,
+            obligations: &self.obligations,
+            extent,
+            is_strict: false,
+            why_counts_are_low: None,
+        };
+        let mut lines = Vec::new();
+        for Shortfall { consequence, explanation, .. } in tally.shortfalls() {
+            match consequence {
+                Consequence::Fails => lines.push(format!("FAIL {file}: {explanation}")),
+                Consequence::Inconclusive => lines.push(format!("INCONCLUSIVE {file}: {explanation}")),
+                Consequence::UnevaluatedCheck => eprintln!("note: {file}: {explanation}"),
+                Consequence::TooFewRuns | Consequence::NotEnforced => {}
+            }
+        }
+        if lines.is_empty() { Ok(()) } else { Err(lines.join("\n")) }
+    }
 }
 
 /// The scenario files below a directory, relative to it and sorted.

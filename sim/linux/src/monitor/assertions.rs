@@ -33,6 +33,9 @@ struct Assertion {
     hit: bool,
     condition: bool,
     must_hit: bool,
+    /// An extension of the format: the check needs something that the run has not had so far, such as an operation.
+    #[serde(default)]
+    conditional: bool,
     #[serde(default)]
     details: Value,
 }
@@ -96,7 +99,7 @@ fn handle_line(thread: &Thread, line: &[u8]) -> serde_json::Result<()> {
 }
 
 fn handle_assertion(thread: &Thread, assertion: Assertion) {
-    let Assertion { assert_type, message, location, hit, condition, must_hit, details } = assertion;
+    let Assertion { assert_type, message, location, hit, condition, must_hit, conditional, details } = assertion;
     let message = printable(&message);
     let Location { file, begin_line: line } = location;
     // The SDK encodes `reachable` and `unreachable` as one type, and only the former must be hit.
@@ -110,7 +113,9 @@ fn handle_assertion(thread: &Thread, assertion: Assertion) {
     world::with(|world| {
         let known = &mut world.probes.of_programs;
         let at = format!("{}:{line}", short(&file));
-        if must_hit {
+        if must_hit && matches!(assert_type, Type::Always) {
+            *known.checks.entry(message.clone()).or_default() |= hit || !conditional;
+        } else if must_hit {
             known.required.insert(MissedProbe { name: name.clone(), kind: kind.to_owned(), at });
         }
         // A violation is reported as such, and not as a missed probe too.

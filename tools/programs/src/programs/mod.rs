@@ -170,7 +170,12 @@ impl Programs {
             m.named_event(&event_name(name), &event.field_names(), is_required);
         }
         for (name, invariant) in invariants {
-            m.named_invariant(&format!("invariant:{name}"), move |on| invariant.subscribe(on));
+            let check = format!("invariant:{name}");
+            if !invariant.never {
+                let is_optional = events.get(&invariant.event).is_some_and(|event| event.optional);
+                m.obligation(ObligationKind::Check, &check, &format!("invariants.{name}"), is_optional);
+            }
+            m.named_invariant(&check.clone(), move |on| invariant.subscribe(&check, on));
         }
         for (name, selector) in self.read::<BTreeMap<String, Selector>>("selectors") {
             m.named_selector(&name, move |on| selector.subscribe(on), Candidates::nodes);

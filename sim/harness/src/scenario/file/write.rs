@@ -104,7 +104,12 @@ impl Display for Replay {
             f.write_str(&line("planted", &self.planted))?;
         }
         write_optional(f, "frozen", self.frozen.as_ref())?;
-        write_optional(f, "digest", self.digest.as_ref())
+        write_optional(f, "digest", self.digest.as_ref())?;
+        write_optional(f, "from", self.from.as_ref())?;
+        write_optional(f, "faults", Some(&self.faults).filter(|names| !names.is_empty()))?;
+        write_optional(f, "failure", self.failure.as_ref())?;
+        write_optional(f, "rate", self.rate.as_ref())?;
+        write_optional(f, "other_failures", Some(&self.other_failures).filter(|names| !names.is_empty()))
     }
 }
 

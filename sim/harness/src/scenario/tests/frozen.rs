@@ -9,7 +9,12 @@ use crate::scenario::plan::{Action, Replay, What};
 use crate::scenario::{check, freeze};
 
 fn frozen() -> Replay {
-    Replay { seed: u64::MAX, planted: vec!["pb.stale-read".to_owned()], frozen: Some("00ff".to_owned()), digest: None }
+    Replay {
+        seed: u64::MAX,
+        planted: vec!["pb.stale-read".to_owned()],
+        frozen: Some("00ff".to_owned()),
+        ..Replay::default()
+    }
 }
 
 /// One of each fault.

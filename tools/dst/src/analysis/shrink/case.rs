@@ -172,7 +172,7 @@ impl Case {
 
     /// The table `[replay]`, with the seed and the planted bugs.
     pub(crate) fn replay(&self) -> Replay {
-        Replay { seed: self.seed, planted: self.planted.clone(), frozen: None, digest: None }
+        Replay { seed: self.seed, planted: self.planted.clone(), ..Replay::default() }
     }
 
     /// The scenario as it is run and written, without `[replay]`.

@@ -8,6 +8,7 @@ use seedbed::check::Violation;
 use seedbed::event::{Crashed, Moment, On};
 use seedbed::metric::Watch;
 use seedbed::scenario::Diagnostic;
+use seedbed::system::{ObligationKind, note_attempts, note_effects};
 use seedbed::{NodeId, Stamp};
 use seedbed_linux::program::MainProcessKilled;
 use serde::{Deserialize, Serialize};
@@ -150,9 +151,16 @@ impl Invariant {
         }
     }
 
-    pub(crate) fn subscribe(&self, on: &mut On<Seen>) {
-        let (rule, is_volatile) = (self.clone(), self.volatile);
-        on.named(&event_name(&self.event), move |seen, moment, fields| rule.check(seen, moment, fields));
+    /// Subscribes to the event. Each evaluation is counted for the obligation `name`.
+    pub(crate) fn subscribe(&self, name: &str, on: &mut On<Seen>) {
+        let rule = self.clone();
+        let is_volatile = self.volatile;
+        let name = name.to_owned();
+        on.named(&event_name(&self.event), move |seen, moment, fields| {
+            note_attempts(ObligationKind::Check, &name, 1);
+            note_effects(ObligationKind::Check, &name, 1);
+            rule.check(seen, moment, fields)
+        });
         if self.never_decreases.is_some() {
             on.fold::<Crashed>(move |seen, moment, crash| {
                 if is_volatile || crash.wiped {

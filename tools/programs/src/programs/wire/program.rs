@@ -2,7 +2,7 @@
 
 use check::recording::Numbers;
 use seedbed::OpError;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use super::{Problem, Unmatched, quoted, readable};
@@ -44,8 +44,9 @@ pub(crate) struct Message {
     #[serde(rename = "type")]
     kind: Kind,
     session: Option<u64>,
-    #[serde(default)]
-    pub value: Value,
+    /// `None` if the field is missing, as opposed to `null`.
+    #[serde(default, deserialize_with = "present")]
+    pub value: Option<Value>,
     version: Option<u64>,
     revision: Option<u64>,
     error: Option<String>,
@@ -92,9 +93,18 @@ impl Message {
         }
     }
 
+    /// The value, where it is optional.
+    pub(crate) fn value_or_null(&self) -> &Value {
+        self.value.as_ref().unwrap_or(&Value::Null)
+    }
+
     pub(crate) fn numbers(&self) -> Numbers {
         Numbers { version: self.version, revision: self.revision }
     }
+}
+
+fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
+    Value::deserialize(deserializer).map(Some)
 }
 
 pub(super) fn bad_line(why: &str, line: &str) -> Problem {

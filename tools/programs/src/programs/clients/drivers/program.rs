@@ -19,15 +19,20 @@ impl Driver<'_> {
         let old = old.map(|old| self.log.padded(old));
         let message = self.request(kind, Call { key: Some(key), value, old, ..Call::default() }).await?;
         let answer = match function {
-            Function::Read | Function::Dequeue => self.state(&message.value).map_err(|why| wrong(kind, why))?,
-            Function::Cas | Function::Acquire | Function::Release => match &message.value {
+            Function::Read | Function::Dequeue if message.value.is_none() => {
+                return Err(wrong(kind, "expected a `value`, which is `null` if there is nothing to read".to_owned()));
+            }
+            Function::Read | Function::Dequeue => {
+                self.state(message.value_or_null()).map_err(|why| wrong(kind, why))?
+            }
+            Function::Cas | Function::Acquire | Function::Release => match message.value_or_null() {
                 Json::Null | Json::Bool(true) => Answer::default(),
                 Json::Bool(false) => {
                     return Err(Unsuccessful { kind, problem: Problem::Mismatch, outcome: OpError::Failed });
                 }
                 other => return Err(wrong(kind, format!("expected `true` or `false` as the value, found `{other}`"))),
             },
-            _ if message.value == false => {
+            _ if *message.value_or_null() == false => {
                 return Err(wrong(kind, format!("expected `fail` or no value, since `{kind}` has no condition")));
             }
             _ => Answer::default(),
@@ -42,12 +47,17 @@ impl Driver<'_> {
             None => json!(["r", key, null]),
         };
         let asked: Vec<Json> = steps.iter().map(step).collect();
-        let found = self.request(Kind::Txn, Call { value: asked.clone().into(), ..Call::default() }).await?.value;
+        let found = self
+            .request(Kind::Txn, Call { value: asked.clone().into(), ..Call::default() })
+            .await?
+            .value
+            .unwrap_or_default();
         if found == false {
             return Err(Unsuccessful { kind: Kind::Txn, problem: Problem::Aborted, outcome: OpError::Failed });
         }
 
-        let is_same = |(asked, found): (&Json, &Json)| asked[0] == found[0] && asked[1] == found[1];
+        let is_same =
+            |(asked, found): (&Json, &Json)| asked[0] == found[0] && asked[1] == found[1] && found.get(2).is_some();
         let Some(found) = found.as_array().filter(|it| it.len() == asked.len() && asked.iter().zip(*it).all(is_same))
         else {
             let why = format!("expected the steps of the request as the value, found {}", quoted(&found.to_string()));
@@ -77,7 +87,8 @@ impl Driver<'_> {
     /// Receives the next change. An error says how the subscription has ended. Cancel-safe.
     pub(crate) async fn receive(&self, channel: &mut Channel) -> Result<Change, Problem> {
         let message = channel.receive(program::Kind::Change).await?;
-        let value = if message.value.is_null() { Ok(None) } else { self.name(&message.value).map(Some) };
+        let value =
+            if message.value_or_null().is_null() { Ok(None) } else { self.name(message.value_or_null()).map(Some) };
         match (message.numbers(), message.key, value) {
             (numbers, Some(key), Ok(value)) => Ok(Change { key, value, numbers }),
             (_, None, _) => Err(Problem::Wrong("expected a `key` in each `change`, found none".to_owned())),

@@ -1,0 +1,130 @@
+//! The obligations that have never taken effect. They make a sweep inconclusive, unless that may be bad luck.
+
+use seedbed_core::observation::assertion::PREFIX;
+use serde::{Deserialize, Serialize};
+
+use super::{Consequence, Extent, Shortfall, Tally, count};
+use crate::run::obligations::Obligation;
+use crate::scenario::Bounds;
+use crate::system::ObligationKind;
+
+/// The number of runs, or of futile attempts, after which an obligation is enforced.
+const ENOUGH: u64 = 20;
+
+/// The number of runs with a futile attempt that are unlikely to be bad luck.
+const SEVERAL: u64 = 5;
+
+/// The obligations of some runs of one scenario, sorted.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Obligations(pub Vec<Obligation>);
+
+impl Obligations {
+    /// Adds the obligations of other runs. The result does not depend on their order.
+    pub fn add(&mut self, others: &[Obligation]) {
+        for other in others {
+            let key = (other.kind, &other.name, other.line, &other.base);
+            match self.0.binary_search_by_key(&key, |it| (it.kind, &it.name, it.line, &it.base)) {
+                Err(at) => self.0.insert(at, other.clone()),
+                Ok(at) => {
+                    let sum = &mut self.0[at];
+                    sum.is_optional &= other.is_optional;
+                    sum.runs += other.runs;
+                    sum.attempts += other.attempts;
+                    sum.effects += other.effects;
+                    let reasons = sum.reason.iter().chain(&other.reason);
+                    sum.reason = reasons.max().filter(|_| sum.effects == 0).cloned();
+                }
+            }
+        }
+    }
+}
+
+impl Tally<'_> {
+    pub(super) fn unmet_obligations(&self) -> Vec<Shortfall> {
+        // A saved run is only a record.
+        if self.extent == Extent::OneRun {
+            return Vec::new();
+        }
+        // If the counts are low for another reason, the sweep has a more important finding.
+        let is_required = |it: &Obligation| !it.is_optional && self.why_counts_are_low.is_none();
+        let is_unevaluated = |it: &Obligation| it.kind == ObligationKind::Check && it.attempts == 0;
+        let unmet = self.obligations.0.iter().filter(|it| it.effects == 0 && (is_required(it) || is_unevaluated(it)));
+        unmet.map(|it| self.unmet_obligation(it, is_required(it))).collect()
+    }
+
+    /// Whether the runs suffice to conclude that an obligation does not take effect.
+    fn has_enough_runs_for(&self, obligation: &Obligation) -> bool {
+        let runs = self.runs;
+        let Obligation { kind, line, attempts, .. } = *obligation;
+        if attempts == 0 {
+            return obligation.runs >= ENOUGH;
+        }
+        let is_enough = runs.max(attempts) >= ENOUGH;
+        // Each seed draws from many alternatives and operations, so one of them is often unlucky.
+        if kind == ObligationKind::Alternative || line.is_none() {
+            return is_enough && obligation.runs >= SEVERAL;
+        }
+        // The attempts of one run tend to fail for one reason, so they count once.
+        let independent = attempts.min(obligation.runs);
+        // Other faults can be in the way in a few runs. Without any, one run shows as much as many.
+        let is_disturbed = self.faults().any(|(name, times)| name != "action" && *times > 0);
+        match self.extent {
+            Extent::Time => is_enough && independent >= SEVERAL,
+            _ if is_disturbed => independent >= SEVERAL,
+            _ => independent >= SEVERAL.min(runs),
+        }
+    }
+
+    fn unmet_obligation(&self, obligation: &Obligation, is_required: bool) -> Shortfall {
+        let Obligation { kind, name, line, base, attempts, reason, .. } = obligation;
+        let is_check = *kind == ObligationKind::Check;
+        let file = base.as_ref().map_or(String::new(), |base| format!(" of {base}"));
+        let place = line.map_or(String::new(), |line| format!(" (line {line}{file})"));
+        let what = if is_check && obligation.runs == 0 {
+            "was not evaluated, since no run had what it needs".to_owned()
+        } else if is_check {
+            format!("was never evaluated in {}", count(obligation.runs, "run"))
+        } else if *attempts == 0 {
+            format!("never happened in {}", count(obligation.runs, "run"))
+        } else {
+            format!("never took effect in {}", count(*attempts, "attempt"))
+        };
+        let reason = reason.as_ref().map_or(String::new(), |reason| format!("; in one run, {reason}"));
+        let (consequence, next) = if is_required && self.has_enough_runs_for(obligation) {
+            (Consequence::Inconclusive, format!("; {}", remedy(obligation)))
+        } else if is_check {
+            (Consequence::UnevaluatedCheck, String::new())
+        } else {
+            (Consequence::TooFewRuns, "; not enforced: the sweep is too short".to_owned())
+        };
+        Shortfall {
+            name: format!("{}:{name}", kind.noun().replace(' ', "-")),
+            expected: Bounds::at_least(1),
+            found: 0,
+            consequence,
+            runs_to_enforce: if consequence.is_enforced() { self.runs } else { self.runs.max(ENOUGH) },
+            explanation: format!("the {} `{name}`{place} {what}{reason}{next}", kind.noun()),
+        }
+    }
+}
+
+/// What the user can do about an obligation that has never taken effect.
+fn remedy(Obligation { kind, name, line, .. }: &Obligation) -> String {
+    match kind {
+        ObligationKind::Operation if line.is_none() => {
+            format!("if that is intended, add `\"op.{name}.ok\" = {{ max = 0 }}` to [expect.sweep]")
+        }
+        ObligationKind::RandomFault | ObligationKind::CrashState => "make it more likely, or remove it".to_owned(),
+        ObligationKind::Operation
+        | ObligationKind::Step
+        | ObligationKind::Watch
+        | ObligationKind::Comparison
+        | ObligationKind::ClientProgram => "correct it, or remove it".to_owned(),
+        ObligationKind::Check if line.is_none() => {
+            format!("correct it, or add \"{PREFIX}{name}\" to `unreachable` in [expect]")
+        }
+        ObligationKind::Check => "correct its event, or remove it".to_owned(),
+        ObligationKind::Action => "correct it, or start it only from entries with `optional = true`".to_owned(),
+        _ => "correct it, or set `optional = true` if it need not take effect".to_owned(),
+    }
+}
