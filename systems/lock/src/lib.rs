@@ -13,6 +13,7 @@
 //! | No client believes in a lease while another does, if clocks run within [`table::CLOCK_DRIFT`] | [`checks::MutualExclusion`](testing::checks::MutualExclusion) | `expiry` |
 //! | Tokens of a lock ascend in the order of its grants | [`checks::MutualExclusion`](testing::checks::MutualExclusion) | `expiry` |
 //! | No token is given twice, and tokens ascend in real-time order | [`checks::TokensAscend`](testing::checks::TokensAscend) | `swarm` |
+//! | A lease lasts its time although the clocks of servers start again after a power loss | `rsm::testing::checks::LogTime` | `reboots` |
 //! | All replicas end a lease at the same entry | `raft::testing::checks::SameState` | `swarm` |
 //! | A lock whose holder crashed is granted again | [`workload::each`](testing::workload::each), the final workload: it ends when the client has held each lock | `swarm` |
 //!

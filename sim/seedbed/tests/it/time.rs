@@ -261,7 +261,7 @@ fn the_wall_clock_can_be_stepped_and_the_monotonic_clock_not() {
 }
 
 #[test]
-fn both_clocks_stand_still_during_a_poll_and_a_restart_does_not_reset_them() {
+fn both_clocks_stand_still_during_a_poll_and_only_a_power_loss_resets_the_monotonic_one() {
     let run = simulate(1, |sim| {
         let boots: Rc<RefCell<Vec<u64>>> = Rc::default();
         let log = boots.clone();
@@ -275,12 +275,16 @@ fn both_clocks_stand_still_during_a_poll_and_a_restart_does_not_reset_them() {
             }
         });
         sim.run_for(ms(50));
+        sim.inject(Fault::Kill(vec![node]));
+        sim.boot(node);
+        sim.run_for(ms(50));
         sim.crash(node);
         sim.boot(node);
         sim.run_for(ms(50));
         boots.take()
     })
     .unwrap();
-    assert_eq!((run.failures, run.value.len()), (vec![], 2));
+    assert_eq!((run.failures, run.value.len()), (vec![], 3));
     assert!(run.value[1] >= 50_000_000);
+    assert!(run.value[2] < 1_000_000);
 }

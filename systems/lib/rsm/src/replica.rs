@@ -265,6 +265,10 @@ impl<S: StateMachine> Replica<S> {
     fn log_time(&self) -> u64 {
         let inner = &*self.0;
         let (term, now, applied) = (inner.raft.status().0, time::now(), inner.state.borrow().now().as_nanos() as u64);
+        if planted!("rsm.log-time-is-uptime") {
+            // The log then has readings of a clock that starts again at each boot.
+            return now.as_nanos();
+        }
         let (of, since, at) = inner.clock.get();
         let counted = at + now.duration_since(since).as_nanos() as u64;
         if of == term && counted >= applied {
