@@ -24,8 +24,8 @@ js_errors = nats.js.errors
 SERVERS, RETENTION, IS_STRICT = sys.argv[1].split(","), sys.argv[2], sys.argv[3] == "true"
 
 STREAMS = Guarantee("no stream is lost with its messages")
-SEQUENCES = Guarantee("a message keeps the sequence number of its acknowledgement")
-DEDUPLICATION = Guarantee("a message id is stored once", needs=["duplicate"])
+SEQUENCES = Guarantee("a message keeps the sequence number of its acknowledgement", needs=["read"])
+DEDUPLICATION = Guarantee("a message id is stored once", needs=["read", "duplicate"])
 DELIVERIES = Guarantee("a consumer skips no message", needs=["consume"])
 ACKS = None
 if IS_STRICT:

@@ -19,7 +19,7 @@ INDEXES = Guarantee("an index agrees with its table", needs=["audit"])
 UNIQUE = Guarantee("a unique column has no duplicates", needs=["audit"])
 REFERENCES = Guarantee("a foreign key refers to a row", needs=["audit"])
 SEQUENCES = Guarantee("a sequence does not return to a committed number", needs=["ticket"])
-PREPARED = Guarantee("a prepared transaction is not lost", needs=["ticket"])
+PREPARED = Guarantee("a prepared transaction is not lost", needs=[])
 INTACT = Guarantee("the server finds no corruption", needs=["audit"])
 
 ISOLATION = os.environ.get("ISOLATION", "SERIALIZABLE")
@@ -322,7 +322,8 @@ class Client(seedbed.Client):
         # Only the commit shows that the server is still the primary.
         if not (found := self.transact(work, "READ COMMITTED")):
             return False
-        PREPARED.check(expected <= found.keys(), lost=expected - found.keys())
+        if expected:
+            PREPARED.check(expected <= found.keys(), lost=expected - found.keys())
         SEQUENCES.check(found[name] > highest and found[name] not in numbers, number=found[name], highest=highest)
         numbers.add(found[name])
         return found[name]

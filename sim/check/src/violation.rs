@@ -25,12 +25,12 @@ pub struct Violation {
     /// distinguishes bugs instead of `site`.
     pub place: Option<Box<str>>,
     /// What the violation is about. It is ignored by `==`.
-    pub facts: Box<Facts>,
+    pub mentions: Box<Mentions>,
 }
 
 /// What a violation or a failure is about, for the reports that select the relevant parts of its run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Facts {
+pub struct Mentions {
     /// The names of the nodes. If it has happened on one node, that is the first.
     pub nodes: Vec<String>,
     /// The keys of the data.
@@ -41,7 +41,7 @@ pub struct Facts {
     pub assertion: Option<String>,
 }
 
-impl Facts {
+impl Mentions {
     /// Adds a node, unless it is listed.
     pub fn add_node(&mut self, name: &str) {
         if self.nodes.iter().all(|known| known != name) {
@@ -59,7 +59,7 @@ impl Facts {
 
 impl PartialEq for Violation {
     fn eq(&self, other: &Violation) -> bool {
-        let Violation { about, at_ns, explanation, details, site: _, place: _, facts: _ } = self;
+        let Violation { about, at_ns, explanation, details, site: _, place: _, mentions: _ } = self;
         (about, at_ns, explanation, details) == (&other.about, &other.at_ns, &other.explanation, &other.details)
     }
 }
@@ -77,7 +77,7 @@ impl Violation {
             details: None,
             site,
             place: None,
-            facts: Box::default(),
+            mentions: Box::default(),
         }
     }
 
@@ -96,21 +96,21 @@ impl Violation {
     /// Names a node that has a part in the violation.
     #[must_use]
     pub fn on_node(mut self, name: &str) -> Violation {
-        self.facts.add_node(name);
+        self.mentions.add_node(name);
         self
     }
 
     /// Names a key that the violation is about.
     #[must_use]
     pub fn on_key(mut self, key: &str) -> Violation {
-        self.facts.add_key(key);
+        self.mentions.add_key(key);
         self
     }
 
     /// Cites an earlier operation that the violation contradicts, by the time of its completion in nanoseconds.
     #[must_use]
     pub fn citing(mut self, completed_ns: u64) -> Violation {
-        self.facts.times_ns.push(completed_ns);
+        self.mentions.times_ns.push(completed_ns);
         self
     }
 }

@@ -17,7 +17,7 @@ pub(crate) fn report_violation_at(about: &str, place: Option<&str>, text: String
 /// As [`report_violation`], for a test that has failed with the message `assertion`.
 pub(crate) fn report_failed_test(about: &str, assertion: &str, text: String) {
     let mut violation = Violation::about(about, text);
-    violation.facts.assertion = Some(assertion.to_owned());
+    violation.mentions.assertion = Some(assertion.to_owned());
     event::note(Reported(violation));
 }
 

@@ -74,7 +74,7 @@ pub struct Anomaly {
 
 impl Judgement {
     /// Adds the findings of a further check.
-    fn add(&mut self, Findings { violations, undecided }: Findings) {
+    pub(crate) fn add(&mut self, Findings { violations, undecided }: Findings) {
         if !violations.is_empty() {
             self.violations.extend(violations);
             self.verdict = Validity::Fail;

@@ -72,4 +72,4 @@ pub use judge::{Anomaly, Judgement, Validity};
 pub use options::{Error, Model, Options};
 pub use recorder::{Recorder, Rejected};
 pub use value::Value;
-pub use write::{renumbered, write};
+pub use write::{edn_of, renumbered, write};

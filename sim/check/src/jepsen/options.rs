@@ -2,12 +2,14 @@
 
 use std::fmt::{self, Display};
 
+use serde::{Deserialize, Serialize};
+
 use super::Value;
 use crate::ParseError;
 
 /// The kind of data that the operations of a history read and write. [`Model::reads`] describes the events that each
 /// model expects.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Model {
     /// Transactions on lists, as in Elle.
     ListAppend,
@@ -112,7 +114,7 @@ impl Display for Model {
 
 /// The options of [`History::check`](super::History::check). Setting an option that does not apply to the model is an
 /// error.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Options {
     /// The model to check against. It can be omitted for an exported history, which specifies its own model.
     pub model: Option<Model>,

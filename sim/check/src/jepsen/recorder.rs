@@ -2,7 +2,7 @@
 
 use super::history::{INITIAL_PROCESS, Pairing};
 use super::syntax::Place;
-use super::{Error, Options, Validity, Value};
+use super::{Error, History, Options, Validity, Value};
 use crate::{Details, Missed, Violation, Violations};
 
 /// Collects events as clients report them. Its explanations refer to clients and times instead of lines in a file.
@@ -83,6 +83,10 @@ impl Recorder {
                 Err(Rejected::Violated(judgement.violations.into_iter().map(|it| self.timed(it, process_of)).collect()))
             }
         }
+    }
+
+    pub(crate) fn into_history(self) -> History {
+        self.pairing.history
     }
 
     /// The violation with times in place of positions, and with the caller's processes.

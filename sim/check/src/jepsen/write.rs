@@ -123,8 +123,8 @@ fn transaction(value: &Value) -> Option<String> {
     (!accesses.is_empty()).then(|| format!("[{}]", accesses.join(" ")))
 }
 
-/// A value as EDN.
-fn edn_of(value: &Value) -> String {
+/// Formats a value as EDN. The names of fields become keywords.
+pub fn edn_of(value: &Value) -> String {
     match value {
         Value::Null => "nil".to_owned(),
         Value::Array(items) => format!("[{}]", items.iter().map(edn_of).collect::<Vec<_>>().join(" ")),

@@ -7,10 +7,18 @@ use crate::sort;
 impl Recording {
     /// Returns the history of the requests, for the check of their model. Its n-th invocation is the n-th request.
     ///
-    /// # Panics
+    /// # Errors
     ///
-    /// Panics if a process has begun a request before its previous one was completed.
-    pub fn recorder(&self) -> Recorder {
+    /// Fails if a process has begun a request before its previous one was completed, or a printed event is malformed.
+    pub fn recorder(&self) -> Result<Recorder, String> {
+        let mut recorder = Recorder::default();
+        if !self.printed.is_empty() {
+            for printed in &self.printed {
+                recorder.add(&printed.client, printed.session, printed.at_ns, printed.event.clone())?;
+            }
+            return Ok(recorder);
+        }
+
         let model = self.options.model;
         let mut events = Vec::new();
         for request in &self.requests {
@@ -28,12 +36,10 @@ impl Recording {
             events.push((at, request, request.event(model, kind, request.result(model).unwrap_or_default())));
         }
         sort::by_key(&mut events, |(at, ..)| *at);
-
-        let mut recorder = Recorder::default();
         for (at, request, event) in events {
-            recorder.add(&request.client, request.process, at.ns, event).expect("a process has one request at a time");
+            recorder.add(&request.client, request.process, at.ns, event)?;
         }
-        recorder
+        Ok(recorder)
     }
 }
 

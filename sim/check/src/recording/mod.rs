@@ -34,6 +34,7 @@
 mod changes;
 pub mod durability;
 mod events;
+mod judge;
 mod numbers;
 mod order;
 #[cfg(test)]
@@ -49,16 +50,20 @@ use std::fmt::{self, Display};
 
 pub use numbers::{Numbers, Scale};
 
+use serde::{Deserialize, Serialize};
+
 use crate::jepsen::{Options, Value};
 use crate::violation::seconds;
 
 /// What the clients of one run have seen.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Recording {
     /// The model and the level that the service promises, and the budget of each search.
     pub options: Options,
     /// The operations, in the order of their invocations.
     pub requests: Vec<Request>,
+    /// The events of clients that choose their own operations. If there are any, they are the history of the model.
+    pub printed: Vec<PrintedEvent>,
     /// The subscriptions, including those that no server has confirmed.
     pub subscriptions: Vec<Subscription>,
     /// The comparisons of replicas. Each has its rounds in order, and the last round counts.
@@ -73,8 +78,21 @@ pub struct Recording {
     position: u64,
 }
 
+/// An event in Jepsen's format that a client has printed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct PrintedEvent {
+    /// The name of the client.
+    pub client: String,
+    /// Tells apart the executions of the client, each of which numbers its processes anew.
+    pub session: i64,
+    /// When it was printed, in nanoseconds.
+    pub at_ns: u64,
+    /// The event.
+    pub event: Value,
+}
+
 /// The time of an event. Events are ordered by their positions, so that no two are simultaneous.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Moment {
     /// The place of the event among all events of its recording, from 1.
     pub position: u64,
@@ -83,7 +101,7 @@ pub struct Moment {
 }
 
 /// What a [`Request`] asks for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Function {
     /// Returns the value of a register or `nil`, a count, or the list of the values of any other object.
     Read,
@@ -113,7 +131,7 @@ pub enum Function {
 }
 
 /// Why a client has made a [`Request`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Purpose {
     /// To find out whether the client works at all. The servers may still be starting.
     Trial,
@@ -125,7 +143,7 @@ pub enum Purpose {
 }
 
 /// One operation of a client.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Request {
     /// The name of the client.
     pub client: String,
@@ -148,7 +166,7 @@ pub struct Request {
 }
 
 /// The end of a request, a subscription or a step.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Completion<T> {
     /// When the client has learnt of it.
     pub at: Moment,
@@ -160,7 +178,7 @@ pub struct Completion<T> {
 }
 
 /// The reply to a successful request.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Reply {
     /// The result that the request's function describes, or `nil`.
     pub value: Value,
@@ -169,7 +187,7 @@ pub struct Reply {
 }
 
 /// Why something has not succeeded.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Failure {
     /// What the client has seen.
     pub cause: Cause,
@@ -180,7 +198,7 @@ pub struct Failure {
 }
 
 /// What a client has seen in place of a success.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Cause {
     /// The request has reached no server.
     Unreachable,
@@ -198,7 +216,7 @@ pub enum Cause {
 }
 
 /// A client's subscription to changes.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Subscription {
     /// The name of the client.
     pub client: String,
@@ -222,7 +240,7 @@ pub struct Subscription {
 }
 
 /// One change that a subscription has delivered.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Notification {
     /// When the client has received it.
     pub at: Moment,
@@ -235,7 +253,7 @@ pub struct Notification {
 }
 
 /// One execution of a named list of administrative steps, such as a compaction.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Step {
     /// A description such as `the action compact`. It is the same for all executions.
     pub name: String,
@@ -253,7 +271,17 @@ impl Recording {
     /// Begins an empty recording.
     pub fn new(options: Options) -> Recording {
         let (requests, subscriptions, comparisons, restarts, steps) = Default::default();
-        Recording { options, requests, subscriptions, comparisons, restarts, steps, recovery: None, position: 0 }
+        Recording {
+            options,
+            requests,
+            printed: Vec::new(),
+            subscriptions,
+            comparisons,
+            restarts,
+            steps,
+            recovery: None,
+            position: 0,
+        }
     }
 
     /// Returns the moment of an event that follows all earlier ones, at a time in nanoseconds.

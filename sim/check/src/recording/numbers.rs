@@ -2,8 +2,10 @@
 
 use std::fmt::{self, Display};
 
+use serde::{Deserialize, Serialize};
+
 /// A kind of sequence number. The numbers of one kind increase with each change, but need not be consecutive.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Scale {
     /// It orders the changes of one key, and does not start again after a deletion.
     Version,
@@ -36,7 +38,7 @@ impl Display for Scale {
 }
 
 /// The numbers in a reply or a notification, as far as it has any.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Numbers {
     /// The number on [`Scale::Version`].
     pub version: Option<u64>,

@@ -6,11 +6,13 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
 use super::{Function, Moment, Recording, Request};
 use crate::{Findings, Violation, Violations};
 
 /// One dump of each replica.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Round {
     /// When the last dump has ended.
     pub at: Moment,

@@ -4,6 +4,8 @@
 //! commands, so the clients can use all of them. It finds the logs that hold a command in place of its effect, and
 //! the states that a snapshot or a recovery leaves out.
 
+use serde::{Deserialize, Serialize};
+
 use super::replicas::{Round, surplus};
 use super::{Completion, Function, Moment, Recording};
 use crate::{Violation, Violations};
@@ -15,7 +17,7 @@ const LINES_SHOWN: usize = 5;
 const COMMANDS_SHOWN: usize = 8;
 
 /// Two rounds of dumps, between which servers may have restarted.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Restart {
     /// When the first of the dumps has begun.
     pub began: Moment,

@@ -5,11 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
+
 use super::{Cause, Failure, Function, Moment, Recording, Request, Step};
 use crate::Findings;
 
 /// What the clients require of the servers after the faults.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Recovery {
     /// When the clients have begun to check that.
     pub began: Moment,

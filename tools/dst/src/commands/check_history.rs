@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use check::ParseError;
-use check::jepsen::{Error, History, Model, Options, Validity, Value};
+use check::jepsen::{Error, History, Judgement, Model, Options, Validity, Value};
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
@@ -14,6 +14,7 @@ use crate::base::output::{Destination, Kind};
 use crate::base::{files, text};
 use crate::commands::console::Console;
 use crate::report::explain::page;
+use crate::report::export::history::{self, Appended};
 
 /// `dst check-history`
 #[derive(Debug, Args)]
@@ -99,7 +100,7 @@ pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
             "specify a file that contains a history in Jepsen's format",
         )
     })?;
-    let history = utf8(bytes).and_then(|text| History::parse(&text)).map_err(malformed)?;
+    let text = utf8(bytes).map_err(malformed)?;
 
     let options = Options {
         model: args.model,
@@ -109,7 +110,7 @@ pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
         allow_negative_balances: args.allow_negative_balances,
         budget: args.budget,
     };
-    let judgement = history.check(&options).map_err(|error| match error {
+    let (judgement, history) = judge(&text, options).map_err(|error| match error {
         Error::Event(error) => malformed(error),
         Error::Options { title, help } => BadInput::error(title, format!("{help}; see `dst check-history --help`")),
     })?;
@@ -134,6 +135,31 @@ pub(crate) fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
         Validity::Unknown => Exit::Inconclusive,
         Validity::Fail => Exit::BugFound,
     })
+}
+
+/// Checks the text of a history. If it has the recording of its run, that is judged as the run has judged it.
+fn judge(text: &str, options: Options) -> Result<(Judgement, History), Error> {
+    let (operations, appended) = history::split(text)?;
+    let note = match appended {
+        Appended::Recording(mut recording) if options.model.is_none() || options.model == recording.options.model => {
+            let own = recording.options;
+            recording.options = Options {
+                model: own.model,
+                level: options.level.or(own.level),
+                initial: options.initial.or(own.initial),
+                allow_negative_balances: options.allow_negative_balances || own.allow_negative_balances,
+                ..options
+            };
+            return recording.judge();
+        }
+        Appended::Recording(_) => Some("the recording in the last line has another model, so it is not checked"),
+        Appended::Outdated => Some("the operations were edited, so the recording in the last line is not checked"),
+        Appended::Nothing => None,
+    };
+    let history = History::parse(operations)?;
+    let mut judgement = history.check(&options)?;
+    judgement.notes.extend(note.map(str::to_owned));
+    Ok((judgement, history))
 }
 
 /// Decodes the bytes. The error has the line and the column of the first invalid byte.

@@ -10,7 +10,7 @@ use crate::sweep::summary::Summary;
 /// More checks than this are only counted.
 const MAX_NAMED: usize = 6;
 
-/// A line with what has taken effect, one with the checks that have held, and one with the excuses if there were any.
+/// A line with what has taken effect, and one with the checks that have held.
 pub(crate) fn lines(summary: &Summary) -> Vec<String> {
     let mut effects = BTreeMap::<ObligationKind, u64>::new();
     let mut checks = BTreeSet::new();
@@ -30,8 +30,7 @@ pub(crate) fn lines(summary: &Summary) -> Vec<String> {
         1..=MAX_NAMED => format!(", {}", Vec::from_iter(checks).join(", ")),
         many => format!(", {many} checks and invariants"),
     };
-    let lines = [format!("took effect: {effects}"), format!("checked: liveness{checks}")];
-    lines.into_iter().chain(excuses(&summary.excuses)).collect()
+    vec![format!("took effect: {effects}"), format!("checked: liveness{checks}")]
 }
 
 /// `excused: 2 known-failure, 1 vacuous-run`, or `None` if no excuse was used.

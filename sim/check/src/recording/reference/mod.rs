@@ -166,7 +166,7 @@ impl Subject for Case {
     fn check(&self, history: &[Event]) -> Validity {
         let recording = self.recording(history);
         // The search leaves a history that is not linearizable to the checker of the model.
-        let of_model = recording.recorder().check(&recording.options, &|_| 0);
+        let of_model = recording.recorder().unwrap().check(&recording.options, &|_| 0);
         let is_wrong = self.1 && matches!(of_model, Err(Rejected::Violated(_)));
         if is_wrong { Validity::Fail } else { verdict(&[versions::check(&recording), watches::check(&recording)]) }
     }

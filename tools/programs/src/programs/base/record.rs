@@ -1,22 +1,11 @@
 //! The recording of the current run. Clients and steps add to it what they see, and only the checks judge it.
 
-use std::cell::RefCell;
-
-use check::jepsen::Options;
-use check::recording::{Completion, Failure, Moment, Recording, Step};
+use check::recording::{Completion, Failure, Moment, Step};
 use seedbed::history;
 use seedbed::system::fault_free_since;
+pub(crate) use seedbed::system::with_recording as with;
 
 use super::template::Node;
-
-thread_local! {
-    // Each run has a thread of its own.
-    static RECORDING: RefCell<Recording> = RefCell::new(Recording::new(Options::default()));
-}
-
-pub(crate) fn with<T>(work: impl FnOnce(&mut Recording) -> T) -> T {
-    RECORDING.with_borrow_mut(work)
-}
 
 /// The moment of an event that happens now.
 pub(crate) fn now() -> Moment {

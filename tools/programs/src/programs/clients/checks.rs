@@ -73,7 +73,7 @@ fn model(run: &Finished, checker: Checker) -> Result<Verdict, String> {
     let process_of = |nth: usize| operations.get(nth).map_or(u32::MAX, |operation| operation.process);
     let result = match &*log.printed.borrow() {
         Some(printed) => printed.check(&options, &process_of),
-        None => record::with(|recording| recording.recorder()).check(&options, &process_of),
+        None => record::with(|recording| recording.recorder())?.check(&options, &process_of),
     };
     match result {
         Ok(()) => judge(run, |recording| durability::lost(recording, |read| read.purpose == Purpose::FinalRead)),

@@ -50,6 +50,7 @@ impl Invoker<'_> {
         record::with(|recording| recording.steps[index].completion = completion);
         match result {
             Ok(Message { value, .. }) => {
+                let value = value.unwrap_or_default();
                 let description = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
                 call.ok(description.clone());
                 Ok(description)

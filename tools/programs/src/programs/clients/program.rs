@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use check::jepsen::Value;
+use check::recording::PrintedEvent;
 use schemars::JsonSchema;
 use seedbed::history::{self, Call};
 use seedbed::system::{Excuse, ObligationKind, note_attempts, note_effects, note_excuse, refuse};
@@ -17,6 +18,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::history::{Answer, Printed};
 use super::log::Log;
 use super::read_all::within_quiet;
+use crate::programs::base::record;
 use crate::programs::base::template::{CLIENT, Template, Values};
 use crate::programs::config::events;
 use crate::programs::config::params::Params;
@@ -142,8 +144,13 @@ impl Session {
             return Err("expected an invocation of this process before a completion".to_owned());
         }
         let mut printed = self.log.printed.borrow_mut();
-        printed.get_or_insert_default().add(&node::this().name(), self.number, history::now_ns(), event.clone())?;
+        let client = node::this().name();
+        let at_ns = history::now_ns();
+        printed.get_or_insert_default().add(&client, self.number, at_ns, event.clone())?;
         drop(printed);
+        record::with(|recording| {
+            recording.printed.push(PrintedEvent { client, session: self.number, at_ns, event: event.clone() })
+        });
         if let (Some(call), Some(error)) = (&call, event.field("error")) {
             call.note_error(error);
         }

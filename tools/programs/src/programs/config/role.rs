@@ -13,7 +13,7 @@ use super::dependencies::Condition;
 use super::events::Pattern;
 use super::files::Entry;
 use super::history::CheckSettings;
-use super::operations::Operations;
+use super::operations::{Kind, Operations};
 use super::request::{Request, Requests};
 use super::suite::Suite;
 use super::{first_set, no_effect};

@@ -85,7 +85,7 @@ impl Session<'_> {
 
     /// Performs a step with `call`. The result has a line for each element or field of the reply's value.
     pub(super) async fn call_step(&mut self, f: &str, timeout: Duration) -> Result<Reply, Problem> {
-        let value = self.call(Call { f, ..Call::default() }, timeout).await?.value;
+        let value = self.call(Call { f, ..Call::default() }, timeout).await?.value.unwrap_or_default();
         let lines: Vec<String> = match &value {
             Value::Array(items) => items.iter().map(Value::to_string).collect(),
             Value::Object(fields) => fields.iter().map(|(name, value)| format!("{name:?}: {value}")).collect(),

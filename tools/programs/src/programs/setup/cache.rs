@@ -84,8 +84,8 @@ impl Recipe {
 
     /// The key under which the cache keeps the image of this recipe.
     fn key(&self, date: Date) -> String {
-        let Executables { paths, directory, root, .. } = Executables::provided();
-        format!("{paths:?} {directory:?} {root:?} {date:?} {self:?}")
+        let Executables { paths, places, copies } = Executables::provided();
+        format!("{paths:?} {places:?} {:?} {date:?} {self:?}", copies.as_ref().map(Arc::as_ptr))
     }
 
     /// The image that [`hold_images`] has provided for the current run, or `None` if no step is cached.
