@@ -6,7 +6,7 @@ use std::fmt::Display;
 
 use check::linearizable::Explanation;
 use check::transactions::Cycle;
-use check::{Details, Facts, Violation};
+use check::{Details, Mentions, Violation};
 use serde::{Deserialize, Serialize};
 
 use super::{Secrets, glob_matches};
@@ -40,17 +40,17 @@ pub struct Failure {
     /// The events that the violated invariant subscribes to.
     pub subscriptions: Vec<String>,
     /// The nodes, keys, times and assertion that the failure is about.
-    pub facts: Facts,
+    pub mentions: Mentions,
 }
 
 impl Failure {
     /// Creates a failure that has no details, and whose identity equals its signature.
     pub fn new(kind: FailureKind, at_ns: u64, explanation: impl Into<String>) -> Failure {
         let signature = kind.to_string();
-        let mut facts = Facts { nodes: kind.waiting_nodes().to_vec(), ..Facts::default() };
+        let mut mentions = Mentions { nodes: kind.waiting_nodes().to_vec(), ..Mentions::default() };
         match &kind {
-            FailureKind::ProgramDeadlock { node, .. } => facts.add_node(node),
-            FailureKind::Assertion { name } => facts.assertion = Some(name.clone()),
+            FailureKind::ProgramDeadlock { node, .. } => mentions.add_node(node),
+            FailureKind::Assertion { name } => mentions.assertion = Some(name.clone()),
             _ => {}
         }
         Failure {
@@ -61,7 +61,7 @@ impl Failure {
             explanation: explanation.into(),
             details: None,
             subscriptions: Vec::new(),
-            facts,
+            mentions,
         }
     }
 
@@ -70,9 +70,9 @@ impl Failure {
     pub fn of_violation(oracle: &str, violation: &Violation, at_ns: u64, explanation: String) -> Failure {
         let Violation { about, details, site, place, .. } = violation;
         let kind = FailureKind::Violation { oracle: oracle.to_owned(), about: about.clone() };
-        let mut facts = Facts::clone(&violation.facts);
-        facts.times_ns.extend(violation.at_ns);
-        let failure = Failure { details: details.clone(), facts, ..Failure::new(kind, at_ns, explanation) };
+        let mut mentions = Mentions::clone(&violation.mentions);
+        mentions.times_ns.extend(violation.at_ns);
+        let failure = Failure { details: details.clone(), mentions, ..Failure::new(kind, at_ns, explanation) };
         match place {
             Some(place) => failure.refined(place),
             // The checkers that give details report all violations from one line.
@@ -83,14 +83,14 @@ impl Failure {
 
     /// Names the node on which the failure has happened.
     pub(crate) fn locate(&mut self, node: String) {
-        self.facts.nodes.retain(|other| *other != node);
-        self.facts.nodes.insert(0, node);
+        self.mentions.nodes.retain(|other| *other != node);
+        self.mentions.nodes.insert(0, node);
     }
 
     /// Hides secrets in all text that may come from the code under test.
     pub(crate) fn mask(&mut self, secrets: &Secrets) {
         secrets.mask(&mut self.explanation);
-        for text in self.facts.assertion.iter_mut().chain(&mut self.facts.keys) {
+        for text in self.mentions.assertion.iter_mut().chain(&mut self.mentions.keys) {
             secrets.mask(text);
         }
     }

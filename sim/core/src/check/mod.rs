@@ -15,7 +15,7 @@ use std::any::{TypeId, type_name};
 use std::marker::PhantomData;
 
 pub use ::check::{
-    Details, Facts, Findings, Invocation, Missed, Violation, Violations, eventual, kafka, linearizable, ordered,
+    Details, Findings, Invocation, Mentions, Missed, Violation, Violations, eventual, kafka, linearizable, ordered,
     recording, replies, sessions,
 };
 

@@ -7,6 +7,7 @@ mod payload;
 pub(crate) mod record;
 pub(crate) mod segment;
 mod unsynced;
+mod wire;
 
 pub use crate::base::data::{Data, Fields, Name, Named};
 pub(crate) use causes::{Causes, RecordId};

@@ -2,13 +2,16 @@
 
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 use super::segment::Segment;
 use super::unsynced::Unsynced;
+use super::wire::{self, StaticName};
 use crate::base::data::Data;
 use crate::base::{Addr, Phase, Secrets};
 
 /// The content of a [`Record`](super::Record).
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Payload {
     /// The record consists only of its text, like a log line.
@@ -45,7 +48,8 @@ pub enum Payload {
     /// A client invoked an operation.
     Invocation {
         /// The [kind](crate::api::history::Op::kind) of the operation.
-        kind: &'static str,
+        #[serde(deserialize_with = "wire::interned")]
+        kind: StaticName,
     },
     /// A client sent a request as part of an operation or a setup step.
     Request {
@@ -82,7 +86,7 @@ pub enum Payload {
 }
 
 /// The reason why a node is down.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Down {
     /// The node's process was killed. The page cache is intact.
@@ -96,7 +100,7 @@ pub enum Down {
 }
 
 /// A fault, as it appears in the trace. The records of injecting and undoing a fault contain equal values.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fault {
     /// The class of the fault.
     pub class: FaultClass,
@@ -119,7 +123,7 @@ impl Fault {
 }
 
 /// A coarse classification of faults, for tools that display them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum FaultClass {
     /// The nodes lose power.
@@ -137,7 +141,7 @@ pub enum FaultClass {
 }
 
 /// A message, as it appears in the records of its sending, arrival and loss.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Message {
     /// The number of the message within the run, counting from 1. Duplicates have the same number.
     pub number: u64,
@@ -151,6 +155,7 @@ pub struct Message {
     /// The decoded content as text, or the length of the message if it cannot be decoded.
     pub content: String,
     /// The decoded content, if available. A long message is truncated.
+    #[serde(with = "wire::shared_data")]
     pub data: Option<Arc<Data>>,
     /// The reason why the message was lost, if it was.
     pub lost: Option<String>,
@@ -162,18 +167,19 @@ pub struct Message {
 }
 
 /// An event that the system reported.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Event {
     /// The name, such as `raft.became_leader`.
     pub name: String,
     /// The group that the event is about, or `None` for the node's home group.
     pub group: Option<String>,
     /// A struct with the fields of the event.
+    #[serde(with = "wire::data")]
     pub data: Data,
 }
 
 /// An output stream of a program.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OutputStream {
     /// Standard output.
     Stdout,
@@ -182,7 +188,7 @@ pub enum OutputStream {
 }
 
 /// A task, in the records of its polls and timers.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Task {
     /// The incarnation of its node.
     pub incarnation: u32,
@@ -193,7 +199,7 @@ pub struct Task {
 }
 
 /// A group of goroutines that have the same state and stack.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Goroutines {
     /// The number of goroutines.
     pub count: usize,
@@ -201,7 +207,8 @@ pub struct Goroutines {
     pub id: Option<u64>,
     /// `runnable`, `running`, `syscall` or `waiting`. A goroutine that has been woken is `runnable`, although it is
     /// still in the function in which it waited.
-    pub state: &'static str,
+    #[serde(deserialize_with = "wire::interned")]
+    pub state: StaticName,
     /// The standard library function that the goroutines are in, if any, such as `time.Sleep`.
     pub call: Option<String>,
     /// The program's own frames, innermost first: `at raft/raft.go:12 in raft.(*Raft).ticker`.
@@ -229,7 +236,7 @@ impl Goroutines {
 
 /// The preemption of a thread. Preemptions at breakpoints and system calls are always recorded, and others only if
 /// another thread of the program ran in the meantime.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Preemption {
     /// The thread, such as `thread 102`, or in a Go program the goroutine that it was running, such as `goroutine 7`.
     pub thread: String,

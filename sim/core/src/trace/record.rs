@@ -93,7 +93,7 @@ impl Kind {
 }
 
 /// One line of a trace.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Record {
     /// Virtual nanoseconds since the run began.
     pub at_ns: u64,
@@ -111,6 +111,21 @@ pub struct Record {
 }
 
 impl Record {
+    /// Appends the record to a buffer, in a form that only the same build can [decode](Record::decode).
+    // These two are not generic, so that they are optimised even if their callers are not.
+    #[doc(hidden)]
+    #[inline(never)]
+    pub fn encode(&self, buffer: &mut Vec<u8>) {
+        bincode::serialize_into(buffer, self).expect("a record has no value that bincode refuses");
+    }
+
+    /// Restores an [encoded](Record::encode) record. Returns `None` if the bytes are none.
+    #[doc(hidden)]
+    #[inline(never)]
+    pub fn decode(bytes: &[u8]) -> Option<Record> {
+        bincode::deserialize(bytes).ok()
+    }
+
     /// The message that was sent, received or lost.
     pub fn message(&self) -> Option<&Message> {
         match &self.payload {

@@ -2,11 +2,14 @@
 
 use std::fmt::{self, Display};
 
+use serde::{Deserialize, Serialize};
+
+use super::wire::{self, StaticName};
 use crate::base::Stamp;
 
 /// Unsynced data or an unsynced directory operation that was lost in a crash. Paths are given as the node saw them
 /// before the crash.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Unsynced {
     /// The contents of a file.
     Data {
@@ -24,7 +27,8 @@ pub enum Unsynced {
     /// A directory operation.
     Name {
         /// `creation`, `link`, `removal` or `rename`, or `change` if several operations were merged.
-        operation: &'static str,
+        #[serde(deserialize_with = "wire::interned")]
+        operation: StaticName,
         /// The entries that the operation changed. For a rename, these are the old and the new name.
         paths: Vec<String>,
         /// The directory that contains the last entry, and that was not synced.

@@ -45,7 +45,7 @@ impl World {
     pub fn fail(&mut self, mut failure: Failure) {
         failure.mask(&self.kernel.secrets);
         let here = self.kernel.current.node;
-        if failure.facts.nodes.is_empty() && here != NodeId::HOST {
+        if failure.mentions.nodes.is_empty() && here != NodeId::HOST {
             failure.locate(self.name_of(here));
         }
         self.kernel.hash(Tag::Failure, 0, hash_bytes(failure.signature.as_bytes()));

@@ -8,12 +8,15 @@ use super::progress::{self, Work};
 use super::{Passthrough, World, with_if_released};
 use crate::base::failure::{Limit, ProcessEnd};
 use crate::base::{Failure, FailureKind, NodeId};
+use crate::programs::HostFiles;
 
 /// The help text for a read of a real clock.
 pub(crate) const CLOCK_HELP: &str =
     "this clock measures real time: use `seedbed::time::Instant::now` or `seedbed::time::SystemTime::now`";
 
-static RECEIVER: OnceLock<Box<dyn Fn(Failure) + Send + Sync>> = OnceLock::new();
+type Receiver = Box<dyn Fn(Failure, HostFiles) + Send + Sync>;
+
+static RECEIVER: OnceLock<Receiver> = OnceLock::new();
 
 static HANG_SIGNAL: OnceLock<i32> = OnceLock::new();
 
@@ -49,8 +52,8 @@ pub(crate) fn running() -> String {
 /// Passes failures that end the process to `receiver`, instead of printing them. Only the first call has an effect.
 ///
 /// The receiver is called on the thread of the run, possibly from a signal handler, just before the process ends. The
-/// failure has no virtual time.
-pub fn report_fatal_failures_to(receiver: impl Fn(Failure) + Send + Sync + 'static) {
+/// failure has no virtual time. It comes with the files of the host that the run has used so far.
+pub fn report_fatal_failures_to(receiver: impl Fn(Failure, HostFiles) + Send + Sync + 'static) {
     RECEIVER.get_or_init(|| Box::new(receiver));
 }
 
@@ -67,7 +70,8 @@ pub(crate) fn report(failure: Failure) {
         return;
     }
     if let Some(receiver) = RECEIVER.get() {
-        return receiver(failure);
+        let files = with_if_released(|world| world.host.files.clone());
+        return receiver(failure, files.unwrap_or_default());
     }
     // Earlier output may have stopped in the middle of a line.
     let line = format!(" \nfatal[{}] {}\n", failure.signature, failure.explanation);

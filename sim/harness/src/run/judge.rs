@@ -53,7 +53,7 @@ impl<'a> Ended<'a> {
             failures = self.unmet_expectations();
         }
         for failure in &mut failures {
-            complete_facts(failure, finished);
+            complete_mentions(failure, finished);
         }
         let known = self.take_known(&mut failures);
         self.counters.extend(known.iter().map(|failure| (format!("{KNOWN}{}", failure.signature), 1)));
@@ -172,22 +172,22 @@ fn unplaced_kind(failure: &Failure, history: &History) -> Option<&'static str> {
     entry.map(|entry| entry.kind)
 }
 
-/// Adds the facts that an oracle gives only indirectly: those of the operations that it cites, and the nodes of which
+/// Adds what an oracle mentions only indirectly: the keys of the operations that it cites, and the nodes of which
 /// it speaks. Most oracles are users' code, which reports a violation with one formatted sentence.
-fn complete_facts(failure: &mut Failure, run: &Finished) {
-    let Failure { facts, explanation, .. } = failure;
+fn complete_mentions(failure: &mut Failure, run: &Finished) {
+    let Failure { mentions, explanation, .. } = failure;
     for word in explanation.split(|c: char| !c.is_alphanumeric() && !"-_".contains(c)) {
         if run.nodes.iter().any(|node| node.name == word) {
-            facts.add_node(word);
+            mentions.add_node(word);
         }
     }
-    sort::ascending(&mut facts.times_ns);
-    facts.times_ns.dedup();
+    sort::ascending(&mut mentions.times_ns);
+    mentions.times_ns.dedup();
     for entry in run.history.entries() {
-        if entry.ended.is_some_and(|(at, _)| facts.times_ns.contains(&at)) {
-            facts.add_node(&run.name_of(entry.node));
+        if entry.ended.is_some_and(|(at, _)| mentions.times_ns.contains(&at)) {
+            mentions.add_node(&run.name_of(entry.node));
             if let Some(key) = entry.key() {
-                facts.add_key(&key);
+                mentions.add_key(&key);
             }
         }
     }

@@ -101,7 +101,7 @@ impl Run<'_> {
             ended.open_images();
             let noted = ended.note_images();
             if let Some(sink) = capture.on_history.take() {
-                sink(ended.history());
+                sink(ended.history(), crate::system::recording::for_export());
             }
 
             let judged = ended.judge();

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use check::recording::Recording;
 use seedbed_core::api::history;
 use seedbed_core::devices::disk::FileSystem;
 use seedbed_core::programs::CodeMeter;
@@ -41,8 +42,10 @@ pub(super) struct Capture {
     pub freeze: bool,
     pub history: bool,
     pub branch: Option<branch::Request>,
-    pub on_history: Option<Box<dyn FnOnce(Vec<history::Line>) + Send>>,
+    pub on_history: Option<HistorySink>,
 }
+
+type HistorySink = Box<dyn FnOnce(Vec<history::Line>, Option<Recording>) + Send>;
 
 /// What a process that makes many runs applies to all their executions.
 #[derive(Clone, Default)]
@@ -134,9 +137,9 @@ impl RunOptions {
         self
     }
 
-    /// Passes the history to a function when the clients have finished. It is called before any check runs, because a
-    /// check may crash the process.
-    pub fn on_history(mut self, sink: impl FnOnce(Vec<history::Line>) + Send + 'static) -> Self {
+    /// Passes the history, and the [recording](crate::system::with_recording) if there is one, to a function when the
+    /// clients have finished. It is called before any check runs, because a check may crash the process.
+    pub fn on_history(mut self, sink: impl FnOnce(Vec<history::Line>, Option<Recording>) + Send + 'static) -> Self {
         self.capture.on_history = Some(Box::new(sink));
         self
     }

@@ -160,8 +160,8 @@ pub struct Measured {
     pub setup_cpu: Duration,
     /// Whether a tool has made the run a second time, because its first worker process died.
     pub is_retry: bool,
-    /// The files of the host that the run has only looked up, if a tool has moved them here.
-    pub looked_up: HostFiles,
+    /// All files of the host, if a tool has left only those that were read in [`ProgramsReport::files`].
+    pub host_files: HostFiles,
 }
 
 impl ProgramsReport {

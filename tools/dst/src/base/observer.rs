@@ -33,8 +33,10 @@ impl Observer for OnlyProgress {
 }
 
 /// An observer that discards everything.
+#[cfg(test)]
 pub(crate) struct Silent;
 
+#[cfg(test)]
 impl Observer for Silent {
     fn say(&self, _: &str) {}
 
@@ -43,6 +45,7 @@ impl Observer for Silent {
     }
 }
 
+#[cfg(test)]
 impl Progress for Silent {
     fn made(&mut self, _: u64) {}
 

@@ -15,6 +15,7 @@ use std::ffi::OsString;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
 use std::process::{self, Child, Command, ExitStatus};
+use std::time::{Duration, Instant};
 use std::{env, fs, io};
 
 use anyhow::{Context, Result};
@@ -31,6 +32,9 @@ const COMMAND: &str = "supervise";
 
 /// Marks the copy of `dst test` that does the work. Its value is the name by which the user has started the program.
 const SUPERVISED: &str = "DST_SUPERVISED";
+
+/// The signal after which a supervisor sends SIGTERM to its command, and goes on waiting for it.
+const ASK_TO_FINISH: Signal = Signal::SIGUSR1;
 
 /// Checks whether this process is a supervisor, or the outermost process of `dst test`. If so, it runs the supervised
 /// command and exits with that command's exit code. In any other process the function just returns.
@@ -98,7 +102,8 @@ fn id_of(child: &Child) -> Pid {
 /// stays ignored.
 fn signals() -> Result<Signals> {
     let from_terminal = [SIGINT, SIGHUP, SIGQUIT].into_iter().filter(|signal| !stop::is_ignored(*signal));
-    Signals::new(from_terminal.chain([SIGTERM, SIGCHLD])).context("cannot install signal handlers")
+    Signals::new(from_terminal.chain([SIGTERM, SIGCHLD, ASK_TO_FINISH as i32]))
+        .context("cannot install signal handlers")
 }
 
 /// How the wait for a child has ended.
@@ -109,8 +114,12 @@ enum Waited {
 
 fn wait(child: &mut Child, signals: &mut Signals) -> Result<Waited> {
     loop {
-        if let Some(signal) = signals.wait().find(|signal| *signal != SIGCHLD) {
-            return Ok(Waited::Interrupted(signal));
+        for signal in signals.wait() {
+            match signal {
+                SIGCHLD => {}
+                _ if signal == ASK_TO_FINISH as i32 => kill(id_of(child), Signal::SIGTERM)?,
+                _ => return Ok(Waited::Interrupted(signal)),
+            }
         }
         if let Some(status) = child.try_wait()? {
             return Ok(Waited::Ended(status));
@@ -118,18 +127,27 @@ fn wait(child: &mut Child, signals: &mut Signals) -> Result<Waited> {
     }
 }
 
-/// Starts the supervisor and waits for it. If a signal arrives, this process lets the supervisor clean up first, and
-/// then dies of that signal as usual.
+/// Starts the supervisor and waits for it. The first signal asks the command to report its results. After a further
+/// one, this process lets the supervisor clean up, and then dies of that signal as usual.
 fn wait_for_supervisor(supervisor: &mut Command) -> Result<ExitStatus> {
     let mut signals = signals()?;
     let mut child = supervisor.spawn().context("cannot start a copy of this program")?;
-    match wait(&mut child, &mut signals)? {
-        Waited::Ended(status) => Ok(status),
-        Waited::Interrupted(signal) => {
-            kill(id_of(&child), Signal::SIGTERM)?;
-            let status = child.wait()?;
-            signal_hook::low_level::emulate_default_handler(signal)?;
-            Ok(status)
+    let mut first_signal: Option<Instant> = None;
+    loop {
+        match (wait(&mut child, &mut signals)?, first_signal) {
+            (Waited::Ended(status), _) => return Ok(status),
+            (Waited::Interrupted(SIGINT | SIGTERM | SIGHUP), None) => {
+                first_signal = Some(Instant::now());
+                kill(id_of(&child), ASK_TO_FINISH)?;
+            }
+            // timeout(1) sends it twice: to its child, and to the process group.
+            (Waited::Interrupted(SIGTERM), Some(first)) if first.elapsed() < Duration::from_secs(1) => {}
+            (Waited::Interrupted(signal), _) => {
+                kill(id_of(&child), Signal::SIGTERM)?;
+                let status = child.wait()?;
+                signal_hook::low_level::emulate_default_handler(signal)?;
+                return Ok(status);
+            }
         }
     }
 }

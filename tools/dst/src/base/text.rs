@@ -1,6 +1,7 @@
 //! Small pieces of text that several commands print.
 
 use std::env;
+use std::fmt::Display;
 use std::sync::{LazyLock, OnceLock};
 
 /// The maximum width of a block of text. Files always use it, and a terminal does unless it is narrower.
@@ -42,7 +43,7 @@ pub(crate) fn with_dst(text: &str) -> String {
 }
 
 /// The command that replays a run.
-pub(crate) fn replay_line(scenario: &str, seed: u64, planted: &[String]) -> String {
+pub(crate) fn replay_line(scenario: &str, seed: impl Display, planted: &[String]) -> String {
     format!("{} replay {} {seed}{}", dst(), quoted(scenario), planted_flags(planted))
 }
 

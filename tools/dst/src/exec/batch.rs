@@ -15,11 +15,12 @@ use crate::exec::pool::lane::Lane;
 use crate::exec::pool::plan::Plan;
 use crate::exec::pool::schedule::{Job, Schedule};
 use crate::exec::pool::{self, Done, Pipeline};
+use crate::exec::worker::capture::{Capture, Item};
 use crate::exec::worker::limits::Limits;
 use crate::exec::worker::process::IdleWorkers;
 use crate::exec::worker::runners::Runners;
 use crate::exec::worker::task::Task;
-use crate::exec::worker::{Run, RunResult, Runner, Workers};
+use crate::exec::worker::{Run, RunResult, Runner, Side, Workers, death};
 
 /// Where and how runs are made.
 pub(crate) struct Batch {
@@ -95,6 +96,27 @@ impl Batch {
         let new_pipeline = || ListPipeline { lane: Lane::new(&runners, &stop), runs, setups, waiting: VecDeque::new() };
         pool::in_order(self.jobs.min(runs.len()), new_pipeline, Schedule::new(&plan), &stop, &mut consumer);
         consumer.result
+    }
+
+    /// Makes one run in a fresh worker, and passes its items to `sink`. A run that is interrupted has a report too.
+    ///
+    /// # Errors
+    ///
+    /// If the scenario is invalid with this seed, or the harness fails.
+    pub(crate) fn observe(
+        &self,
+        task: &Task<'_>,
+        seed: u64,
+        capture: &Capture,
+        mut sink: impl FnMut(Item),
+    ) -> Result<Report> {
+        let runners = self.runners(std::slice::from_ref(task))?;
+        let stop = self.stop.renewed();
+        let result = runners.runner_on(Side::Alone, &stop).observe(Run { scenario: 0, seed }, capture, &mut sink);
+        match result {
+            Some(result) => Ok(*result.into_report()?),
+            None => Ok(death::report(task, seed, death::interruption())),
+        }
     }
 
     /// Lets `work` use one runner for these tasks.

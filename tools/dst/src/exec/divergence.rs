@@ -1,62 +1,95 @@
 //! Finds the first event in which two traces differ, together with the events around it, its node and its task.
 
-use std::ops::Range;
-
+use anyhow::Result;
+use seedbed::trace::{Kind, Payload, Record};
+use seedbed::{Report, Stamp};
 use serde::Serialize;
 
-use crate::exec::worker::line::{Subject, TraceLine};
-use crate::exec::worker::{Run, Runner};
+use crate::exec::worker::capture::Capture;
+use crate::exec::worker::{self, Run, Runner};
 
 /// The number of lines before and after the difference that are searched for context, and for the task that was polled
 /// last.
 const SEARCHED_LINES: usize = 1_000;
 
-/// Fetches lines of a trace. Fails if the worker has died.
-type Lines<'a> = Box<dyn FnMut(Range<usize>) -> Result<Vec<TraceLine>, String> + 'a>;
+/// The limit on the lines of a trace. A later difference cannot be located.
+const MAX_LINES: usize = 1_000_000;
 
-/// A trace, as a hash of each line. The lines themselves may be in a worker, and are fetched only when they are needed.
-pub(crate) struct Trace<'a> {
-    hashes: Vec<u64>,
-    lines: Lines<'a>,
+/// A record, reduced to what a comparison needs.
+#[derive(Clone, Default)]
+struct TraceLine {
+    /// Time, node, kind and text on one line.
+    text: String,
+    node: Option<String>,
+    step: Option<Step>,
 }
 
-impl<'a> Trace<'a> {
-    /// The trace of a run, which is made with a recorder.
+/// A record of how code was scheduled, and not of what the system did.
+#[derive(Clone, PartialEq)]
+enum Step {
+    /// A task was polled, or one of its timers fired. The main task of a node was not spawned anywhere.
+    Task {
+        spawned_at: Option<String>,
+    },
+    Syscall,
+}
+
+impl From<Record> for TraceLine {
+    fn from(Record { at_ns, node, kind, text, payload, .. }: Record) -> TraceLine {
+        let text = text.replace('\n', "\\n");
+        let text = format!("{} {} {} {text}", Stamp(at_ns), node.as_deref().unwrap_or("-"), kind.name());
+        let step = match payload {
+            Payload::Poll(task) | Payload::Timer(task) => {
+                Some(Step::Task { spawned_at: (task.number > 1).then_some(task.spawned_at) })
+            }
+            _ => (kind == Kind::Syscall).then_some(Step::Syscall),
+        };
+        TraceLine { text, node, step }
+    }
+}
+
+/// The lines of a trace.
+pub(crate) struct Trace(Vec<TraceLine>);
+
+impl Trace {
+    /// Makes a run, and returns its trace and its report.
     ///
     /// # Errors
     ///
     /// If the run cannot be made.
-    pub(crate) fn record(runner: &'a mut dyn Runner, run: Run) -> Result<Trace<'a>, String> {
-        let hashes = runner.record(run)?;
-        Ok(Trace { hashes, lines: Box::new(move |range| runner.lines(range)) })
+    pub(crate) fn record(runner: &mut dyn Runner, run: Run) -> Result<(Trace, Box<Report>)> {
+        let mut lines = Vec::new();
+        let keep = |record| {
+            if lines.len() < MAX_LINES {
+                lines.push(TraceLine::from(record));
+            }
+        };
+        let report = worker::traced(runner, run, &Capture::of_kinds(Kind::ALL), keep)?;
+        Ok((Trace(lines), report))
     }
 
     /// A trace that was read from a file. A file has no payloads, so only the column of the node is known.
-    pub(crate) fn read(text: &str) -> Trace<'static> {
+    pub(crate) fn read(text: &str) -> Trace {
         let line = |text: &str| {
             let node = text.split_whitespace().nth(1).filter(|node| *node != "-").map(str::to_owned);
             TraceLine { text: text.to_owned(), node, ..TraceLine::default() }
         };
-        Trace::of(text.lines().map(line).collect())
+        Trace(text.lines().map(line).collect())
     }
 
-    fn of(lines: Vec<TraceLine>) -> Trace<'static> {
-        let hashes = lines.iter().map(|line| twox_hash::XxHash3_64::oneshot(line.text.as_bytes())).collect();
-        let within = move |range: Range<usize>| {
-            let end = range.end.min(lines.len());
-            Ok(lines[range.start.min(end)..end].to_vec())
-        };
-        Trace { hashes, lines: Box::new(within) }
+    /// The lines that are searched from an index on.
+    fn following(&self, start: usize) -> &[TraceLine] {
+        &self.0[start..self.0.len().min(start + SEARCHED_LINES)]
     }
 
     /// Whether both traces have the same lines.
-    pub(crate) fn is_same(&self, other: &Trace<'_>) -> bool {
-        self.hashes == other.hashes
+    pub(crate) fn is_same(&self, other: &Trace) -> bool {
+        self.0.iter().map(|line| &line.text).eq(other.0.iter().map(|line| &line.text))
     }
 
     /// How many lines there are.
     pub(crate) fn events(&self) -> usize {
-        self.hashes.len()
+        self.0.len()
     }
 }
 
@@ -74,7 +107,7 @@ pub(crate) struct Context {
 
 impl Context {
     fn shows(self, line: &TraceLine) -> bool {
-        self.has_steps || !matches!(line.subject, Subject::Task { .. } | Subject::Syscall)
+        self.has_steps || line.step.is_none()
     }
 }
 
@@ -95,24 +128,15 @@ pub(crate) struct Divergence {
 
 impl Divergence {
     /// Finds the divergence, with the lines around it. `None` if the traces are equal.
-    ///
-    /// # Errors
-    ///
-    /// If lines of a trace are lost.
-    pub(crate) fn find(
-        first: &mut Trace<'_>,
-        second: &mut Trace<'_>,
-        context: Context,
-    ) -> Result<Option<Divergence>, String> {
-        let pairs = first.hashes.iter().zip(&second.hashes);
-        let same = pairs.take_while(|(one, other)| one == other).count();
+    pub(crate) fn find(first: &Trace, second: &Trace, context: Context) -> Option<Divergence> {
+        let same = first.0.iter().zip(&second.0).take_while(|(one, other)| one.text == other.text).count();
         if same == first.events() && same == second.events() {
-            return Ok(None);
+            return None;
         }
-        let past = (first.lines)(same.saturating_sub(SEARCHED_LINES)..same)?;
-        let one = (first.lines)(same..same + SEARCHED_LINES)?;
-        let other = (second.lines)(same..same + SEARCHED_LINES)?;
-        let place = one.first().into_iter().chain(other.first()).find_map(|event| place(&past, event));
+        let past = &first.0[same.saturating_sub(SEARCHED_LINES)..same];
+        let one = first.following(same);
+        let other = second.following(same);
+        let place = one.first().into_iter().chain(other.first()).find_map(|event| place(past, event));
 
         // If the context hides steps and the differing events are steps in both traces, they are shown nevertheless.
         let is_difference_shown = one.first().into_iter().chain(other.first()).any(|line| context.shows(line));
@@ -126,7 +150,7 @@ impl Divergence {
         };
         let shown: Vec<&TraceLine> = past.iter().filter(|line| context.shows(line)).collect();
         let both = shown[shown.len().saturating_sub(context.before)..].iter().map(|line| line.text.clone()).collect();
-        Ok(Some(Divergence { same, both, first: rest(&one), second: rest(&other), place }))
+        Some(Divergence { same, both, first: rest(one), second: rest(other), place })
     }
 
     /// The divergence as text.
@@ -148,13 +172,13 @@ impl Divergence {
 fn place(past: &[TraceLine], event: &TraceLine) -> Option<String> {
     let node = event.node.as_ref()?;
     let mut of_node = past.iter().chain([event]).rev().filter(|line| line.node == event.node);
-    let is_program = of_node.clone().any(|line| line.subject == Subject::Syscall);
+    let is_program = of_node.clone().any(|line| line.step == Some(Step::Syscall));
     if is_program {
         return Some(node.clone());
     }
-    let in_task = of_node.find_map(|line| match &line.subject {
-        Subject::Task { spawned_at: Some(at) } => Some(format!("{node}, in the task spawned at {at}")),
-        Subject::Task { spawned_at: None } => Some(format!("{node}, in its main task")),
+    let in_task = of_node.find_map(|line| match &line.step {
+        Some(Step::Task { spawned_at: Some(at) }) => Some(format!("{node}, in the task spawned at {at}")),
+        Some(Step::Task { spawned_at: None }) => Some(format!("{node}, in its main task")),
         _ => None,
     });
     Some(in_task.unwrap_or_else(|| node.clone()))
@@ -165,26 +189,26 @@ mod tests {
     use super::*;
 
     /// A trace with three events, two of which are polls, followed by the lines of `rest`.
-    fn trace(rest: &str) -> Trace<'static> {
+    fn trace(rest: &str) -> Trace {
         let poll = |node: &str, spawned_at: &str| TraceLine {
             node: Some(node.to_owned()),
-            subject: Subject::Task { spawned_at: Some(spawned_at.to_owned()) },
+            step: Some(Step::Task { spawned_at: Some(spawned_at.to_owned()) }),
             ..TraceLine::default()
         };
-        let read = |text: &str| (Trace::read(text).lines)(0..usize::MAX).unwrap();
+        let read = |text: &str| Trace::read(text).0;
         let past =
             [vec![poll("server-0", "a.rs:1:2")], read("0.1s server-0 send x"), vec![poll("server-1", "b.rs:3:4")]];
-        Trace::of([past.concat(), read(rest)].concat())
+        Trace([past.concat(), read(rest)].concat())
     }
 
     fn part(one: &str, other: &str) -> Option<Divergence> {
-        Divergence::find(&mut trace(one), &mut trace(other), Context { before: 1, after: 1, has_steps: true }).unwrap()
+        Divergence::find(&trace(one), &trace(other), Context { before: 1, after: 1, has_steps: true })
     }
 
     #[test]
     fn the_context_can_omit_polls() {
         let context = Context { before: 2, after: 0, has_steps: false };
-        let divergence = Divergence::find(&mut trace("0.3s - phase heal"), &mut trace(""), context).unwrap().unwrap();
+        let divergence = Divergence::find(&trace("0.3s - phase heal"), &trace(""), context).unwrap();
         assert_eq!(divergence.both, ["0.1s server-0 send x"]);
     }
 

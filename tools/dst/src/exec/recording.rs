@@ -1,18 +1,19 @@
 //! Repeats a run and keeps its events with their causes. HTML pages, narratives and exports are made from such a
 //! recording.
 
-use std::sync::{Arc, Mutex, PoisonError};
-
 use anyhow::{Result, anyhow};
 use seedbed::scenario::Plan;
-use seedbed::trace::{Kind, Payload, Record, Recorder};
-use seedbed::{DynSystem, Failure, Report, RunOptions};
+use seedbed::trace::{Kind, Payload, Record};
+use seedbed::{DynSystem, Failure, Report, Stamp};
 
 use crate::base::exit::BadScenarios;
 use crate::base::text;
 use crate::catalog::programs;
+use crate::exec::batch::Batch;
 use crate::exec::window::Window;
-use crate::exec::worker::task::{self, Task};
+use crate::exec::worker::capture::{Capture, Item, Tracing};
+use crate::exec::worker::death;
+use crate::exec::worker::task::Task;
 
 /// A run, event by event.
 pub(crate) struct Recording {
@@ -24,22 +25,19 @@ pub(crate) struct Recording {
     pub dropped: usize,
     /// The report, including the history.
     pub report: Report,
+    /// What the checks of programs have read, for the export of the history.
+    pub of_clients: Option<check::recording::Recording>,
     /// Whether the client is the test suite of an application. The records then have the bytes of the messages.
     pub has_suite: bool,
     /// The command that replays the run.
-    replay: String,
+    pub replay: String,
 }
-
-/// Called with each record, while the run is made.
-pub(crate) type Listener = Box<dyn FnMut(&Record) + Send>;
 
 /// The options of a recording.
 #[derive(Default)]
 pub(crate) struct RecordOptions {
     /// Keeps only the last this many records, plus the most important earlier ones, because a large run has millions.
     pub last: Option<usize>,
-    /// Receives every record, including the discarded ones.
-    pub listener: Option<Listener>,
     /// Also records the bytes of messages, and the TCP segments that only acknowledge data.
     pub payloads: bool,
     /// Adds the run to the report as a frozen scenario.
@@ -47,31 +45,42 @@ pub(crate) struct RecordOptions {
 }
 
 impl Recording {
-    /// Makes the run.
+    /// Makes the run. `listener` receives every record, including the discarded ones. If the run hangs, aborts or is
+    /// interrupted, the recording ends there.
     ///
     /// # Errors
     ///
     /// If the scenario is wrong, or the harness fails.
-    pub(crate) fn make(task: &Task<'_>, seed: u64, options: RecordOptions) -> Result<Recording> {
+    pub(crate) fn make(
+        task: &Task<'_>,
+        seed: u64,
+        options: RecordOptions,
+        batch: &Batch,
+        mut listener: impl FnMut(&Record),
+    ) -> Result<Recording> {
         let plan = task.plan(seed).map_err(BadScenarios::from)?;
         let nodes = nodes(task.system, &plan)?;
-        let RecordOptions { last, mut listener, payloads, frozen: freeze } = options;
+        let RecordOptions { last, payloads, frozen: freeze } = options;
         let has_suite = programs::plugin().is_some_and(|plugin| plugin.has_suite(&plan));
-        let kept = Arc::new(Mutex::new(Window::new(last, has_suite)));
-        let sink = kept.clone();
-        let keep = move |record| {
-            if let Some(listener) = &mut listener {
+        let trace = Tracing::WithCauses { payloads: payloads || has_suite, acks: payloads };
+        let capture = Capture { trace, history: true, freeze, inputs: false };
+        let mut window = Window::new(last, has_suite);
+        let mut history = None;
+        let mut report = batch.observe(task, seed, &capture, |item| match item {
+            Item::Record(record) => {
                 listener(&record);
+                window.push(record);
             }
-            sink.lock().unwrap_or_else(PoisonError::into_inner).push(record);
-        };
-        let recorder = Recorder::new(Box::new(keep)).with_causes();
-        let recorder = if payloads || has_suite { recorder.with_payloads() } else { recorder };
-        let recorder = if payloads { recorder } else { recorder.without_acks() };
-        let options = RunOptions::default().recorder(recorder).freeze(freeze).history(true);
-        let report = *task::run(task, seed, options).into_report()?;
-        let (records, dropped) = kept.lock().unwrap_or_else(PoisonError::into_inner).take();
-        Ok(Recording { nodes, records, dropped, report, has_suite, replay: task.replay_line(seed) })
+            Item::History(whole) => history = Some(whole),
+        })?;
+        let (mut records, dropped) = window.take();
+        if death::is_death(&report) {
+            report.draws = plan.draws;
+            conclude_unfinished(&mut report, &mut records);
+        }
+        let of_clients = history.as_mut().and_then(|history| history.recording.take());
+        report.history = history.map(|history| history.operations);
+        Ok(Recording { nodes, records, dropped, report, of_clients, has_suite, replay: task.replay_line(seed) })
     }
 
     /// The command line that applies a subcommand, such as `replay`, to this run.
@@ -124,6 +133,20 @@ impl Recording {
         }
         inside
     }
+}
+
+/// Gives the report of a run that has not finished what its records tell, and ends these with its failure.
+fn conclude_unfinished(report: &mut Report, records: &mut Vec<Record>) {
+    let at_ns = records.last().map_or(0, |last| last.at_ns);
+    report.virtual_ns = at_ns;
+    let faults = records.iter().filter(|record| matches!(record.payload, Payload::Fault(_)));
+    report.faults = faults.map(|record| format!("{} {}", Stamp(record.at_ns), record.text)).collect();
+    let Some(failure) = report.failure.as_mut().or(report.declared.as_mut()) else { return };
+    failure.at_ns = at_ns;
+    let causes = Vec::from_iter((records.len() as u64).checked_sub(1));
+    let text = format!("{}: {}", failure.signature, failure.explanation);
+    let payload = Payload::Failure { signature: failure.signature.clone() };
+    records.push(Record { at_ns, node: None, kind: Kind::Failure, text, payload, causes });
 }
 
 /// Whether traces show this kind of event by default.

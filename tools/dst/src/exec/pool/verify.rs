@@ -154,7 +154,7 @@ fn describe_difference(
     other: &Report,
 ) -> String {
     let how = summarize_difference(one, other);
-    // A run that ends its process cannot be recorded.
+    // The repetition would be made by a new process, without the state that may have caused the difference.
     if death::is_death(one) || death::is_death(other) {
         return how;
     }
@@ -193,18 +193,17 @@ fn summarize_difference(one: &Report, other: &Report) -> String {
 ///
 /// An explanation, if the first differing event cannot be found.
 pub(crate) fn first_event(first: &mut dyn Runner, second: &mut dyn Runner, run: Run) -> Result<String, String> {
-    let cannot = |why: String| format!("the first divergent event is unknown: {why}");
-    let mut one = Trace::record(first, run).map_err(cannot)?;
-    let mut other = Trace::record(second, run).map_err(cannot)?;
+    let cannot = |why: anyhow::Error| format!("the first divergent event is unknown: {why:#}");
+    let (one, _) = Trace::record(first, run).map_err(cannot)?;
+    let (mut other, _) = Trace::record(second, run).map_err(cannot)?;
     if one.is_same(&other) {
         // The difference may depend on the number of earlier runs, which may now be equal on both sides. Try again
         // after an extra run on the second side.
-        drop(other);
         second.run(run).ok_or("the sweep has ended")?;
-        other = Trace::record(second, run).map_err(cannot)?;
+        (other, _) = Trace::record(second, run).map_err(cannot)?;
     }
     let context = Context { before: CONTEXT_LINES, after: 0, has_steps: true };
-    match Divergence::find(&mut one, &mut other, context).map_err(cannot)? {
+    match Divergence::find(&one, &other, context) {
         Some(divergence) => Ok(divergence.text().trim_end().to_owned()),
         None => {
             let same = one.events();

@@ -66,7 +66,7 @@ impl Watched {
 
     /// The file that runs actually read for `path`, which is its copy if there is one.
     fn real(&self, path: &Path) -> PathBuf {
-        self.executables.copy_of(path).unwrap_or_else(|| path.to_owned())
+        self.executables.copies.as_ref().and_then(|copies| copies.copy_of(path)).unwrap_or_else(|| path.to_owned())
     }
 
     /// Checks the files after a run. That includes the files of earlier runs, since a run does not report a file that

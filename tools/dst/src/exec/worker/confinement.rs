@@ -1,5 +1,5 @@
-//! Confines a worker that runs programs: Landlock denies writes outside its output directory, and a seccomp filter
-//! denies sockets. No run of programs needs either.
+//! Confines a worker that runs programs: Landlock denies writes, and a seccomp filter denies sockets.
+//! No run of programs needs either.
 //!
 //! The system calls of a program never reach the host, so this only limits the damage of a bug in the simulator. It
 //! is not a defence against hostile code, which shares its memory with the worker's other threads.
@@ -12,15 +12,15 @@ use nix::libc;
 use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
 
 /// Confines the calling thread and those that it starts, as far as the kernel can. Open descriptors stay usable.
-pub(super) fn confine(output: Option<&Path>) {
+pub(super) fn confine() {
     // A container may deny either, and the runs are the same without them.
-    _ = deny_writes(output);
+    _ = deny_writes();
     _ = deny_sockets();
 }
 
-fn deny_writes(output: Option<&Path>) -> Result<RulesetStatus> {
+fn deny_writes() -> Result<RulesetStatus> {
     let writes = AccessFs::from_write(ABI::V3);
-    let rules = path_beneath_rules(output.into_iter().chain([Path::new("/dev/null")]), writes);
+    let rules = path_beneath_rules([Path::new("/dev/null")], writes);
     Ok(Ruleset::default().handle_access(writes)?.create()?.add_rules(rules)?.restrict_self()?.ruleset)
 }
 
@@ -41,15 +41,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_confined_thread_writes_only_its_output_and_opens_no_socket() {
-        let [output, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    fn a_confined_thread_writes_no_file_and_opens_no_socket() {
+        let other = tempfile::tempdir().unwrap();
         fs::write(other.path().join("old"), "text").unwrap();
-        let probe = || deny_writes(None).is_ok_and(|status| status != RulesetStatus::NotEnforced);
+        let probe = || deny_writes().is_ok_and(|status| status != RulesetStatus::NotEnforced);
         let has_landlock = thread::spawn(probe).join().unwrap();
         thread::scope(|scope| {
             scope.spawn(|| {
-                confine(Some(output.path()));
-                fs::write(output.path().join("new"), fs::read(other.path().join("old")).unwrap()).unwrap();
+                confine();
+                assert_eq!(fs::read(other.path().join("old")).unwrap(), b"text");
                 assert_eq!(UdpSocket::bind("127.0.0.1:0").unwrap_err().kind(), PermissionDenied);
                 for name in ["old", "new"] {
                     assert_eq!(fs::write(other.path().join(name), "").is_err(), has_landlock, "{name}");

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use seedbed::boundary::Profile;
+use seedbed::host::HostFiles;
 use seedbed::scenario::{DECLARED, KNOWN};
 use seedbed::{Failure, FailureKind, Limit, Outcome, ProcessEnd, Report};
 
@@ -46,6 +47,8 @@ pub(crate) struct LastWords {
     pub failure: Option<Failure>,
     /// The last lines of the run's output, including the messages of Rust's runtime.
     pub output: Vec<String>,
+    /// The files of the host that the run has used, if it has reported its failure.
+    pub files: HostFiles,
 }
 
 /// If a worker was killed by a signal that a run cannot cause, returns that signal and its likely cause.
@@ -115,8 +118,14 @@ pub(crate) fn unconfirmed_hang() -> Failure {
     Failure::new(TIMEOUT, 0, text)
 }
 
+/// The failure of a run that the user has stopped. As after a time limit, the run has no verdict.
+pub(crate) fn interruption() -> Failure {
+    let failure = Failure::new(TIMEOUT, 0, "a signal has stopped the run, so it has no verdict");
+    Failure { signature: "interrupted".to_owned(), identity: "interrupted".to_owned(), ..failure }
+}
+
 /// The failure for an abnormal end.
-pub(crate) fn failure(death: Death, LastWords { failure: reported, output }: LastWords) -> Failure {
+pub(crate) fn failure(death: Death, LastWords { failure: reported, output, .. }: LastWords) -> Failure {
     let mut failure = match death {
         Death::Overran(overrun, limit, profile) => overran(overrun, limit, &profile, reported),
         // Rust's runtime aborts the process after its own message, and that call of `abort` is not the cause.
@@ -204,7 +213,11 @@ mod tests {
     }
 
     fn printed(lines: &[&str]) -> LastWords {
-        LastWords { failure: None, output: lines.iter().map(|line| line.to_string()).collect() }
+        LastWords {
+            files: HostFiles::default(),
+            failure: None,
+            output: lines.iter().map(|line| line.to_string()).collect(),
+        }
     }
 
     #[test]
@@ -240,7 +253,7 @@ mod tests {
     #[test]
     fn only_the_code_under_test_can_hang() {
         let reported = Failure::new(TIMEOUT, 0, "it was handling the system call `unlink`");
-        let words = LastWords { failure: Some(reported), output: Vec::new() };
+        let words = LastWords { files: HostFiles::default(), failure: Some(reported), output: Vec::new() };
         let slow = failure(spinning(), words);
         assert_eq!(slow.kind, TIMEOUT);
         assert!(slow.explanation.starts_with("the simulator itself") && slow.explanation.contains("`unlink`"));

@@ -1,4 +1,4 @@
-//! Worker processes make the runs of a sweep, so that a run that hangs, aborts, overflows its stack
+//! Worker processes make the runs of all commands, so that a run that hangs, aborts, overflows its stack
 //! or exhausts its memory costs one run instead of the command.
 //!
 //! | module | contents |
@@ -14,19 +14,19 @@
 //! | `process` | the parent's handle of a worker |
 //! | `death` | turns the death of a worker into the failure of its run |
 //! | `changes` | notices that the files of programs change between runs |
-//! | `line` | the records of a trace that a worker keeps |
+//! | `capture` | the records and the history that a run streams to a command |
 //! | `output` | the output of a worker |
 //!
 //! A worker is another process of the same program. The two exchange messages over a socket, which is the worker's
 //! stdin. The worker's stdout and stderr are a pipe, so output of the code under test is never mistaken for a message.
 
+pub(crate) mod capture;
 mod changes;
 #[cfg(target_os = "linux")]
 mod confinement;
 pub(crate) mod death;
 pub(crate) mod in_process;
 pub(crate) mod limits;
-pub(crate) mod line;
 mod output;
 pub(crate) mod process;
 mod profile;
@@ -37,17 +37,17 @@ pub(crate) mod serve;
 pub(crate) mod task;
 pub(crate) mod watchdog;
 
-use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 use seedbed::scenario::ScenarioError;
+use seedbed::trace::Record;
 use seedbed::{Measured, Report};
 use serde::{Deserialize, Serialize};
 
 use crate::base::exit::BadScenarios;
-use line::TraceLine;
+use capture::{Capture, Item};
 
 /// The place where a command makes its runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +70,7 @@ pub(crate) enum Side {
     Measuring,
     /// Other variables, locale, time zone, working directory, thread count and addresses than the parent's.
     Second,
-    /// As `First`, for a worker that makes a single run, and so has no use for a snapshot.
+    /// As `First`, for a worker that makes a single run. It has no use for a snapshot, and all its output is shown.
     Alone,
 }
 
@@ -160,26 +160,9 @@ pub(crate) trait Runner {
         self.run(run)
     }
 
-    /// Repeats a run and keeps its trace. Returns a hash of each line.
-    ///
-    /// # Errors
-    ///
-    /// If the run cannot be made.
-    fn record(&mut self, run: Run) -> Result<Vec<u64>, String>;
-
-    /// Repeats a run. The report has the run as a frozen scenario.
-    ///
-    /// # Errors
-    ///
-    /// If the run cannot be made.
-    fn freeze(&mut self, run: Run) -> Result<Box<Report>, String>;
-
-    /// Returns lines of the last trace that [`Runner::record`] kept.
-    ///
-    /// # Errors
-    ///
-    /// If the trace is lost, because its worker died.
-    fn lines(&mut self, range: Range<usize>) -> Result<Vec<TraceLine>, String>;
+    /// Makes a run, and passes what `capture` asks for to `sink`. If the run hangs, aborts or is stopped, the sink has
+    /// had the items up to that point. Returns `None` if it was stopped. No other run may be in flight.
+    fn observe(&mut self, run: Run, capture: &Capture, sink: &mut dyn FnMut(Item)) -> Option<RunResult>;
 }
 
 /// Makes a run and returns its report, for callers that need only the report.
@@ -190,4 +173,19 @@ pub(crate) trait Runner {
 pub(crate) fn report(runner: &mut dyn Runner, run: Run) -> Result<Box<Report>> {
     let (result, _) = runner.run(run).ok_or_else(|| anyhow!("interrupted"))?;
     result.into_report()
+}
+
+/// As [`report`], and passes the records that `capture` asks for to `sink`.
+pub(crate) fn traced(
+    runner: &mut dyn Runner,
+    run: Run,
+    capture: &Capture,
+    mut sink: impl FnMut(Record),
+) -> Result<Box<Report>> {
+    let mut take = |item| {
+        if let Item::Record(record) = item {
+            sink(record);
+        }
+    };
+    runner.observe(run, capture, &mut take).ok_or_else(|| anyhow!("interrupted"))?.into_report()
 }

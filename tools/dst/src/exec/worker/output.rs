@@ -41,6 +41,11 @@ impl Shown {
         Arc::new(Shown { observer: self.observer.clone(), left: AtomicUsize::new(0) })
     }
 
+    /// A copy that shows any number of lines, for a single run.
+    pub(crate) fn unlimited(&self) -> Arc<Shown> {
+        Arc::new(Shown { observer: self.observer.clone(), left: usize::MAX.into() })
+    }
+
     fn line(&self, line: &str) {
         let take = |left: usize| left.checked_sub(1);
         match self.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take) {

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
 use seedbed::Failure;
-use seedbed::host::Executables;
+use seedbed::host::{Executables, HostFiles};
 use toolchains::test::variables::variables;
 use twox_hash::XxHash3_64;
 
@@ -67,8 +67,7 @@ const SECOND_ENVIRONMENT: [(&str, &str); 7] = [
 /// How to start a worker.
 pub(crate) struct Launch {
     program: PathBuf,
-    /// The encoded [`Request::Setup`] of each side, indexed by [`Side`].
-    setups: [Vec<u8>; 4],
+    executables: Executables,
     /// The encoded [`Request::Tasks`].
     tasks: Vec<u8>,
     /// The list from which workers are taken and to which they are returned, if they are reused.
@@ -101,16 +100,18 @@ impl Launch {
             model: task.model,
             lossless: task.lossless,
         };
-        let setup = |side| {
-            let executables = Executables::provided();
-            let setup = Setup { memory, timeout, side, executables, variables: variables() };
-            frame(&Request::Setup(setup)).context("too many mounted files for one sweep")
-        };
-        let setups = [setup(Side::First)?, setup(Side::Measuring)?, setup(Side::Second)?, setup(Side::Alone)?];
-        let files = Watched::new(&Executables::provided());
+        let executables = Executables::provided();
+        let files = Watched::new(&executables);
         let tasks =
             frame(&Request::Tasks(tasks.iter().map(text).collect())).context("too many scenarios for one sweep")?;
-        Ok(Launch { program, setups, tasks, idle: None, shown: Shown::new(observer), files, timeout, memory })
+        Ok(Launch { program, executables, tasks, idle: None, shown: Shown::new(observer), files, timeout, memory })
+    }
+
+    /// The encoded [`Request::Setup`] of one side.
+    fn setup(&self, side: Side) -> Result<Vec<u8>, String> {
+        let Launch { memory, timeout, .. } = *self;
+        let setup = Setup { memory, timeout, side, executables: self.executables.clone(), variables: variables() };
+        frame(&Request::Setup(setup)).map_err(|error| format!("too many mounted files for one sweep: {error}"))
     }
 
     /// The real time for which a worker may be blocked.
@@ -136,6 +137,8 @@ pub(crate) struct WorkerProcess {
     output: Output,
     /// The failure with which the current run is ending the worker.
     fatal: Option<Failure>,
+    /// The files of the host that it has used by then.
+    files: HostFiles,
 }
 
 /// The result of waiting for a reply.
@@ -159,7 +162,7 @@ impl WorkerProcess {
     ///
     /// If the worker does not start, exits, or sends an unexpected reply.
     pub(crate) fn start(launch: &Launch, side: Side, stop: &Stop) -> Result<Option<WorkerProcess>, String> {
-        let setup = &launch.setups[side as usize];
+        let setup = &launch.setup(side)?;
         let idle = launch.idle.as_ref().and_then(|idle| idle.lock().unwrap_or_else(PoisonError::into_inner).pop());
         if let Some(mut process) = idle.filter(|process| process.setup == XxHash3_64::oneshot(setup))
             && process.replace_tasks(launch)
@@ -167,7 +170,7 @@ impl WorkerProcess {
             return Ok(Some(process));
         }
         let failed = |error: io::Error| format!("cannot start a worker process: {error}");
-        let mut process = spawn(launch, side).map_err(failed)?;
+        let mut process = spawn(launch, side, XxHash3_64::oneshot(setup)).map_err(failed)?;
         process.send_in_background([&setup[..], &launch.tasks].concat()).map_err(failed)?;
         let why = match process.receive(START_TIMEOUT, stop) {
             Received::Reply(Reply::Ready) => return Ok(Some(process)),
@@ -201,7 +204,7 @@ impl WorkerProcess {
             return false;
         }
         while Instant::now() < deadline {
-            match self.inbox.next() {
+            match self.inbox.next_reply() {
                 Ok(Some(Reply::Ready)) => return true,
                 // These belong to runs of the previous tasks.
                 Ok(Some(Reply::Alive | Reply::Ran { is_last: false, .. })) => {}
@@ -227,9 +230,10 @@ impl WorkerProcess {
     pub(crate) fn receive(&mut self, limit: Duration, stop: &Stop) -> Received {
         let mut silence = Duration::ZERO;
         loop {
-            match self.inbox.next() {
+            match self.inbox.next_reply() {
                 Ok(Some(Reply::Alive)) => continue,
-                Ok(Some(Reply::Fatal(failure))) => {
+                Ok(Some(Reply::Fatal(failure, files))) => {
+                    self.files = *files;
                     self.fatal = Some(*failure);
                     continue;
                 }
@@ -299,7 +303,11 @@ impl WorkerProcess {
     /// Reads what a worker that has ended has left in the socket and in the pipe.
     fn last_words(&mut self) -> LastWords {
         while let Received::Reply(_) = self.receive(POLL_INTERVAL, &Stop::default()) {}
-        LastWords { failure: self.fatal.take(), output: self.output.last_lines() }
+        LastWords {
+            failure: self.fatal.take(),
+            files: std::mem::take(&mut self.files),
+            output: self.output.last_lines(),
+        }
     }
 }
 
@@ -343,7 +351,7 @@ fn spawn_from_lasting_thread(command: Command) -> io::Result<Child> {
     child.recv().expect("the thread answers each order")
 }
 
-fn spawn(launch: &Launch, side: Side) -> io::Result<WorkerProcess> {
+fn spawn(launch: &Launch, side: Side, setup: u64) -> io::Result<WorkerProcess> {
     let (stream, theirs) = UnixStream::pair()?;
     stream.set_read_timeout(Some(POLL_INTERVAL))?;
     let (pipe, writer) = io::pipe()?;
@@ -357,9 +365,13 @@ fn spawn(launch: &Launch, side: Side) -> io::Result<WorkerProcess> {
     command.process_group(0);
     let child = spawn_from_lasting_thread(command)?;
     // The second side only repeats runs whose output the first has shown.
-    let shown = if side == Side::Second { launch.shown.muted() } else { launch.shown.clone() };
+    let shown = match side {
+        Side::Second => launch.shown.muted(),
+        Side::Alone => launch.shown.unlimited(),
+        Side::First | Side::Measuring => launch.shown.clone(),
+    };
     let output = Output::read(pipe, shown);
-    let setup = XxHash3_64::oneshot(&launch.setups[side as usize]);
+
     Ok(WorkerProcess {
         made: 0,
         longest: Duration::ZERO,
@@ -369,5 +381,6 @@ fn spawn(launch: &Launch, side: Side) -> io::Result<WorkerProcess> {
         inbox: Inbox::default(),
         output,
         fatal: None,
+        files: HostFiles::default(),
     })
 }

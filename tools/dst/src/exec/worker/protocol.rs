@@ -4,27 +4,33 @@
 //! answers requests in order. Both are the same executable, so the protocol has no versions.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
 use std::io::{self, Read, Write};
-use std::ops::Range;
+use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 use bincode::Options;
 use seedbed::boundary::Profile;
 use seedbed::fs::FileSystem;
-use seedbed::host::Executables;
+use seedbed::host::{Executables, HostFiles};
 use seedbed::scenario::Source;
-use seedbed::{Failure, Measured, Report, Reseed};
+use seedbed::trace::Record;
+use seedbed::{Failure, Measured, Reseed};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::line::TraceLine;
+use super::capture::Capture;
 use super::watchdog::Overrun;
 use super::{Run, RunResult, Side};
 
 /// The maximum size of an encoded value. It is small enough to expose a corrupt length prefix, and large enough for the
 /// setup of a shard, which lists all files of its mounts in about 200 bytes each.
 const LIMIT: u64 = 64 << 20;
+
+/// The bit of a length prefix that marks the frame of a record.
+const IS_RECORD: u32 = 1 << 31;
+
+/// The bytes of records after which they are sent, even if none is urgent.
+const BATCH_BYTES: usize = 16 << 10;
 
 /// The configuration of a worker.
 #[derive(Debug, Serialize, Deserialize)]
@@ -64,18 +70,8 @@ pub(crate) enum Request {
     /// The scenarios to run from now on; the reply is `Ready`. The runs that were asked for before are no longer
     /// needed, and may have no reply.
     Tasks(Vec<TaskText>),
-    /// Make a run; the reply is `Ran`.
-    Run(Run),
-    /// Make a run and keep its trace; the reply is `Hashes`.
-    Record(Run),
-    /// Make a run and freeze it; the reply is `Report`.
-    Freeze(Run),
-    /// Make a run and write its bundle to a directory; the reply is `Report`.
-    WriteBundle(Run, OsString),
-    /// Make a run that ends or hangs the worker, and write its partial trace to a directory. No reply is expected.
-    WritePartial(Run, OsString),
-    /// Show lines of the trace that was kept last; the reply is `Lines`.
-    Lines(Range<usize>),
+    /// Make a run. The reply is `Ran`, after the records and the history that are asked for.
+    Run(Run, Capture),
 }
 
 /// A reply of the worker.
@@ -85,8 +81,8 @@ pub(crate) enum Reply {
     Ready,
     /// A heartbeat, which shows that the run is not blocked. The reply to the request is still to come.
     Alive,
-    /// The run is about to end the worker with this failure. This is not the reply to the request.
-    Fatal(Box<Failure>),
+    /// The run is about to end the worker with this failure, after it has used these files.
+    Fatal(Box<Failure>, Box<HostFiles>),
     /// The run has used up its time. The worker answers no further request.
     Overran(Overrun, Profile),
     /// A run has ended.
@@ -102,14 +98,14 @@ pub(crate) enum Reply {
         /// Whether the worker ends now, because the run has left state that would change later runs.
         is_last: bool,
     },
-    /// A hash for each line of a trace.
-    Hashes(Vec<u64>),
-    /// The report of a run that was frozen, or written to a bundle.
-    Report(Box<Report>),
-    /// Lines of a trace.
-    Lines(Vec<TraceLine>),
+    /// A part of the history, as JSON. The values of operations need a format that describes itself.
+    History { json: String, is_last: bool },
     /// The request failed, for this reason.
     Cannot(String),
+    /// A record of the run. There may be millions, so it has a [frame of its own](Outbox::record).
+    // It is the last variant, since bincode would otherwise number the later ones differently on both sides.
+    #[serde(skip)]
+    Record(Box<Record>),
 }
 
 fn encoding() -> impl Options {
@@ -133,6 +129,8 @@ pub(crate) fn frame(value: &impl Serialize) -> io::Result<Vec<u8>> {
 #[derive(Default)]
 pub(crate) struct Inbox {
     bytes: Vec<u8>,
+    /// The number of bytes at the start that have been decoded.
+    decoded: usize,
 }
 
 impl Inbox {
@@ -144,6 +142,8 @@ impl Inbox {
     pub(crate) fn fill(&mut self, mut stream: impl Read) -> io::Result<usize> {
         let mut chunk = [0; 16 * 1024];
         let read = stream.read(&mut chunk)?;
+        self.bytes.drain(..self.decoded);
+        self.decoded = 0;
         self.bytes.extend_from_slice(&chunk[..read]);
         Ok(read)
     }
@@ -154,15 +154,77 @@ impl Inbox {
     ///
     /// If the frame cannot be decoded.
     pub(crate) fn next<T: DeserializeOwned>(&mut self) -> Result<Option<T>, String> {
-        let Some((length, rest)) = self.bytes.split_first_chunk::<4>() else { return Ok(None) };
-        let length = u32::from_le_bytes(*length) as usize;
-        if length as u64 > LIMIT {
-            return Err(format!("an answer of {length} bytes"));
+        self.next_frame()?.map(|(_, bytes)| decode(bytes)).transpose()
+    }
+
+    /// As [`Inbox::next`], for the replies of a worker, which include records.
+    pub(crate) fn next_reply(&mut self) -> Result<Option<Reply>, String> {
+        let Some((prefix, bytes)) = self.next_frame()? else { return Ok(None) };
+        if prefix & IS_RECORD == 0 {
+            return decode(bytes).map(Some);
         }
-        let Some(value) = rest.get(..length) else { return Ok(None) };
-        let value = encoding().deserialize(value).map_err(|error| error.to_string())?;
-        self.bytes.drain(..4 + length);
-        Ok(Some(value))
+        let record = Record::decode(bytes).ok_or("a malformed record")?;
+        Ok(Some(Reply::Record(Box::new(record))))
+    }
+
+    /// The prefix and the contents of the next frame, if that is complete.
+    fn next_frame(&mut self) -> Result<Option<(u32, &[u8])>, String> {
+        let Some((prefix, rest)) = self.bytes[self.decoded..].split_first_chunk::<4>() else { return Ok(None) };
+        let prefix = u32::from_le_bytes(*prefix);
+        let length = (prefix & !IS_RECORD) as usize;
+        if length as u64 > LIMIT {
+            return Err(format!("an answer of {prefix} bytes"));
+        }
+        let Some(bytes) = rest.get(..length) else { return Ok(None) };
+        self.decoded += 4 + length;
+        Ok(Some((prefix, bytes)))
+    }
+}
+
+fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    encoding().deserialize(bytes).map_err(|error| error.to_string())
+}
+
+/// The worker's end of the socket.
+pub(crate) struct Outbox {
+    stream: UnixStream,
+    /// The frames that have not been written yet.
+    pending: Vec<u8>,
+}
+
+impl Outbox {
+    pub(crate) fn new(stream: UnixStream) -> Outbox {
+        Outbox { stream, pending: Vec::new() }
+    }
+
+    /// Sends a reply, after the pending records.
+    ///
+    /// # Errors
+    ///
+    /// As [`send`].
+    pub(crate) fn reply(&mut self, reply: &Reply) -> io::Result<()> {
+        self.flush()?;
+        send(&self.stream, reply)
+    }
+
+    /// Sends a record. One that is not urgent may wait for the next frame, and is lost if the process crashes first.
+    ///
+    /// # Errors
+    ///
+    /// If the write fails.
+    pub(crate) fn record(&mut self, record: &Record, is_urgent: bool) -> io::Result<()> {
+        let start = self.pending.len();
+        self.pending.extend_from_slice(&[0; 4]);
+        record.encode(&mut self.pending);
+        let length = (self.pending.len() - start - 4) as u32;
+        self.pending[start..start + 4].copy_from_slice(&(length | IS_RECORD).to_le_bytes());
+        if is_urgent || self.pending.len() >= BATCH_BYTES { self.flush() } else { Ok(()) }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.stream.write_all(&self.pending)?;
+        self.pending.clear();
+        Ok(())
     }
 }
 
@@ -182,14 +244,14 @@ mod tests {
     #[test]
     fn frames_arrive_in_any_pieces() {
         let mut bytes = frame(&Reply::Cannot("a".to_owned())).unwrap();
-        bytes.extend(frame(&Reply::Hashes(vec![7])).unwrap());
+        bytes.extend(frame(&Reply::Ready).unwrap());
         let mut inbox = Inbox::default();
         let mut all = Vec::new();
         for byte in bytes.chunks(1) {
             assert_eq!(inbox.fill(byte).unwrap(), 1);
             all.extend(inbox.next::<Reply>().unwrap());
         }
-        assert!(matches!(&all[..], [Reply::Cannot(a), Reply::Hashes(b)] if a == "a" && b == &[7]), "{all:?}");
+        assert!(matches!(&all[..], [Reply::Cannot(a), Reply::Ready] if a == "a" ), "{all:?}");
     }
 
     #[test]

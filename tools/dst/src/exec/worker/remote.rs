@@ -2,20 +2,18 @@
 //! current run, and starts a new worker for the next one.
 
 use std::collections::VecDeque;
-use std::ops::Range;
-use std::path::Path;
 use std::process::ExitStatus;
 use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
-use seedbed::{Failure, Report};
+use seedbed::Failure;
+use seedbed::host::HostFiles;
 
+use super::capture::{Capture, Item};
 use super::death::{self, Death, LastWords};
-use super::line::TraceLine;
 use super::process::{Launch, Received, WorkerProcess};
 use super::protocol::{Reply, Request};
-use super::serve::RECORDING_FACTOR;
 use super::task::Task;
 use super::watchdog::Overrun;
 use super::{Run, RunResult, Runner, Side, limits};
@@ -44,6 +42,8 @@ pub(crate) struct Remote<'a> {
     process: Option<WorkerProcess>,
     /// The runs that were requested and have not been answered yet, oldest first.
     asked: VecDeque<Run>,
+    /// What is wanted of these runs.
+    capture: Capture,
     /// When the worker began the oldest run in `asked`.
     since: Instant,
     /// The duration of the last run.
@@ -66,6 +66,7 @@ impl<'a> Remote<'a> {
             stop,
             process: None,
             asked: VecDeque::new(),
+            capture: Capture::default(),
             since: Instant::now(),
             last_duration: Duration::ZERO,
             needs_replacement: false,
@@ -88,14 +89,17 @@ impl<'a> Remote<'a> {
         self.process.as_ref().map_or(0, |process| process.made)
     }
 
-    fn died(&self, run: Run, failure: Failure) -> RunResult {
-        RunResult::Ended(Box::new(death::report(&self.tasks[run.scenario], run.seed, failure)))
+    fn died(&self, run: Run, failure: Failure, files: HostFiles) -> RunResult {
+        let mut report = death::report(&self.tasks[run.scenario], run.seed, failure);
+        report.programs.files.read = files.read.clone();
+        report.measured.host_files = files;
+        RunResult::Ended(Box::new(report))
     }
 
     /// The result of a run whose worker has exited, or `None` if the run should be retried in a fresh worker. A retry
     /// is made after a signal from outside, which may not come again, and after a lack of memory that earlier runs may
     /// have caused.
-    fn ended(&self, run: Run, status: ExitStatus, words: LastWords, may_have_leaked: bool) -> Option<RunResult> {
+    fn ended(&self, run: Run, status: ExitStatus, mut words: LastWords, may_have_leaked: bool) -> Option<RunResult> {
         if let Some((signal, cause)) = death::signal_from_outside(status) {
             if !self.is_retry {
                 return None;
@@ -104,6 +108,7 @@ impl<'a> Remote<'a> {
             let ends_each_run = matches!(signal, Signal::SIGSYS | Signal::SIGXFSZ);
             return Some(if ends_each_run { RunResult::NoWorker(why) } else { RunResult::Broken(why) });
         }
+        let files = std::mem::take(&mut words.files);
         let failure = death::failure(Death::Ended(status), words);
         if failure.kind == death::OUT_OF_MEMORY {
             if may_have_leaked {
@@ -115,7 +120,7 @@ impl<'a> Remote<'a> {
                 )));
             }
         }
-        Some(self.died(run, failure))
+        Some(self.died(run, failure, files))
     }
 
     fn blocked(&self) -> String {
@@ -128,7 +133,7 @@ impl<'a> Remote<'a> {
 
     /// Waits for the result of `run`, which is the oldest request, and retries it if necessary. Returns `None` if the
     /// sweep was stopped.
-    fn wait(&mut self, run: Run) -> Option<(RunResult, Duration)> {
+    fn wait(&mut self, run: Run, items: &mut Items<'_>) -> Option<(RunResult, Duration)> {
         if let Err(why) = self.start() {
             // The signal that ends the sweep may have ended the worker.
             if self.stop.is_interrupted_soon() {
@@ -140,7 +145,7 @@ impl<'a> Remote<'a> {
         let since = self.since;
         // Earlier runs may have used up the memory of this one.
         let may_have_leaked = self.made() > 0 && !self.is_retry;
-        let received = self.process.as_mut()?.receive(self.launch.blocked_limit(), self.stop);
+        let received = items.receive(self.process.as_mut()?, self.launch.blocked_limit(), self.stop);
         let ran = match received {
             Received::Reply(Reply::Ran { seed, took, mut result, measured, is_last }) if seed == run.seed => {
                 if is_last {
@@ -163,7 +168,7 @@ impl<'a> Remote<'a> {
                 Ok((status, words)) => {
                     let Some(ran) = self.ended(run, status, words, may_have_leaked) else {
                         self.is_retry = true;
-                        return self.wait(run);
+                        return self.wait(run, items);
                     };
                     ran
                 }
@@ -172,17 +177,20 @@ impl<'a> Remote<'a> {
             Received::Reply(Reply::Overran(Overrun::Memory, _)) if may_have_leaked => {
                 self.process = None;
                 self.is_retry = true;
-                return self.wait(run);
+                return self.wait(run, items);
             }
             Received::Reply(Reply::Overran(overrun, profile)) => {
-                let last_words = match self.process.take() {
+                let mut last_words = match self.process.take() {
                     // The worker is asked for the location of a hang. Where a slow or a large run happens to be at the
                     // moment explains nothing, so such a worker is just dropped.
                     Some(process) if !matches!(overrun, Overrun::Slow | Overrun::Memory) => process.kill(),
                     _ => LastWords::default(),
                 };
-                let death = Death::Overran(overrun, self.launch.timeout, profile);
-                self.died(run, death::failure(death, last_words))
+                let factor =
+                    if matches!(overrun, Overrun::Slow | Overrun::SlowCheck) { self.capture.time_factor() } else { 1 };
+                let death = Death::Overran(overrun, self.launch.timeout.saturating_mul(factor), profile);
+                let files = std::mem::take(&mut last_words.files);
+                self.died(run, death::failure(death, last_words), files)
             }
             Received::TimedOut => {
                 self.process = None;
@@ -194,13 +202,35 @@ impl<'a> Remote<'a> {
         Some((ran, since.elapsed()))
     }
 
+    /// Waits for the oldest run, and prepares for the next.
+    fn complete(&mut self, run: Run, sink: &mut dyn FnMut(Item)) -> Option<(RunResult, Duration)> {
+        let (mut ran, took) = self.wait(run, &mut Items { sink, delivered: 0 })?;
+        if let Some(report) = ran.report_mut() {
+            report.measured.is_retry = self.is_retry;
+        }
+        let report = if let RunResult::Ended(report) = &ran { Some(&**report) } else { None };
+        let ran = match self.launch.files.check(report) {
+            Ok(()) => ran,
+            Err(why) => RunResult::NoWorker(why),
+        };
+
+        self.asked.pop_front();
+        self.since = Instant::now();
+        self.last_duration = took;
+        self.is_retry = false;
+        self.needs_replacement = self.made() + 1 >= MAX_RUNS
+            || self.needs_replacement
+            || self.made().is_multiple_of(MEASURE_EVERY) && self.has_grown();
+        Some((ran, took))
+    }
+
     /// Starts a worker if none is running, and sends it the pending requests. Starts none if the sweep has ended.
     fn start(&mut self) -> Result<(), String> {
         if self.process.is_none() {
             self.process = WorkerProcess::start(self.launch, self.side, self.stop)?;
             for run in &self.asked {
                 let Some(process) = &mut self.process else { break };
-                process.send(&Request::Run(*run));
+                process.send(&Request::Run(*run, self.capture.clone()));
             }
             self.needs_replacement = false;
             self.since = Instant::now();
@@ -215,56 +245,41 @@ impl<'a> Remote<'a> {
         let why = format!("protocol error in a worker process: {what}");
         if self.protocol_errors < MAX_PROTOCOL_ERRORS { RunResult::Broken(why) } else { RunResult::NoWorker(why) }
     }
+}
 
-    /// Repeats a run, and writes its files to a directory.
-    ///
-    /// # Errors
-    ///
-    /// If the run cannot be made, or a file cannot be written.
-    pub(crate) fn write_bundle(&mut self, run: Run, directory: &Path) -> Result<Box<Report>, String> {
-        self.ask_for_report(&Request::WriteBundle(run, directory.into()))
-    }
+/// The destination of the items of one run.
+struct Items<'a> {
+    sink: &'a mut dyn FnMut(Item),
+    /// The number of items that the sink has had. A retry of the run sends them again.
+    delivered: usize,
+}
 
-    /// Repeats a run that ends or hangs its process, and writes its partial trace to a directory.
-    pub(crate) fn write_partial(&mut self, run: Run, directory: &Path) {
-        // The partial files are useful with any outcome.
-        let _ = self.ask(&Request::WritePartial(run, directory.into()));
-        self.process = None;
-    }
-
-    fn ask_for_report(&mut self, request: &Request) -> Result<Box<Report>, String> {
-        let reply = self.ask(request);
-        // A file that has changed may be the reason for an error, so that is checked first.
-        let report = if let Ok(Reply::Report(report)) = &reply { Some(&**report) } else { None };
-        self.launch.files.check(report)?;
-        match reply? {
-            Reply::Report(report) => Ok(report),
-            _ => Err("an unexpected reply".to_owned()),
+impl Items<'_> {
+    /// Passes on the items of one attempt, and returns what follows them.
+    fn receive(&mut self, process: &mut WorkerProcess, limit: Duration, stop: &Stop) -> Received {
+        let mut received = 0;
+        let mut history = String::new();
+        loop {
+            let item = match process.receive(limit, stop) {
+                Received::Reply(Reply::Record(record)) => Item::Record(*record),
+                Received::Reply(Reply::History { json, is_last }) => {
+                    history += &json;
+                    if !is_last {
+                        continue;
+                    }
+                    match serde_json::from_str(&history) {
+                        Ok(history) => Item::History(history),
+                        Err(error) => return Received::Malformed(error.to_string()),
+                    }
+                }
+                other => return other,
+            };
+            received += 1;
+            if received > self.delivered {
+                self.delivered = received;
+                (self.sink)(item);
+            }
         }
-    }
-
-    /// Sends a request other than [`Request::Run`], and waits for the reply. No run may be in flight.
-    fn ask(&mut self, request: &Request) -> Result<Reply, String> {
-        self.start()?;
-        let process = self.process.as_mut().ok_or("the sweep has ended")?;
-        process.send(request);
-        let why = match process.receive(self.launch.blocked_limit(), self.stop) {
-            Received::Reply(Reply::Overran(Overrun::Memory, _)) => {
-                "it used more memory than --memory allows".to_owned()
-            }
-            Received::Reply(Reply::Overran(..)) => {
-                let limit = humantime::format_duration(self.launch.timeout.saturating_mul(RECORDING_FACTOR));
-                format!("it took more than {limit} of CPU time, which is {RECORDING_FACTOR} times --timeout")
-            }
-            Received::Reply(Reply::Cannot(why)) => return Err(why),
-            Received::Reply(reply) => return Ok(reply),
-            Received::Closed => "the worker died".to_owned(),
-            Received::TimedOut => self.blocked(),
-            Received::Stopped => "the sweep has ended".to_owned(),
-            Received::Malformed(why) => why,
-        };
-        self.process = None;
-        Err(why)
     }
 }
 
@@ -299,47 +314,26 @@ impl Runner for Remote<'_> {
             self.since = Instant::now();
         }
         if let Some(process) = &mut self.process {
-            process.send(&Request::Run(run));
+            process.send(&Request::Run(run, self.capture.clone()));
         }
         self.asked.push_back(run);
     }
 
     fn finish(&mut self, run: Run) -> Option<(RunResult, Duration)> {
-        let (mut ran, took) = self.wait(run)?;
-        if let Some(report) = ran.report_mut() {
-            report.measured.is_retry = self.is_retry;
-        }
-        let report = if let RunResult::Ended(report) = &ran { Some(&**report) } else { None };
-        let ran = match self.launch.files.check(report) {
-            Ok(()) => ran,
-            Err(why) => RunResult::NoWorker(why),
-        };
-
-        self.asked.pop_front();
-        self.since = Instant::now();
-        self.last_duration = took;
-        self.is_retry = false;
-        self.needs_replacement = self.made() + 1 >= MAX_RUNS
-            || self.needs_replacement
-            || self.made().is_multiple_of(MEASURE_EVERY) && self.has_grown();
-        Some((ran, took))
+        self.complete(run, &mut drop)
     }
 
-    fn record(&mut self, run: Run) -> Result<Vec<u64>, String> {
-        match self.ask(&Request::Record(run))? {
-            Reply::Hashes(hashes) => Ok(hashes),
-            _ => Err("an unexpected reply".to_owned()),
+    fn observe(&mut self, run: Run, capture: &Capture, sink: &mut dyn FnMut(Item)) -> Option<RunResult> {
+        assert!(self.asked.is_empty(), "the items of a run in flight would be taken for those of this one");
+        self.capture = capture.clone();
+        self.begin(run);
+        let ran = self.complete(run, sink);
+        self.capture = Capture::default();
+        if ran.is_none() {
+            // The worker is still sending.
+            self.process = None;
+            self.asked.clear();
         }
-    }
-
-    fn freeze(&mut self, run: Run) -> Result<Box<Report>, String> {
-        self.ask_for_report(&Request::Freeze(run))
-    }
-
-    fn lines(&mut self, range: Range<usize>) -> Result<Vec<TraceLine>, String> {
-        match self.ask(&Request::Lines(range))? {
-            Reply::Lines(lines) => Ok(lines),
-            _ => Err("an unexpected reply".to_owned()),
-        }
+        ran.map(|(result, _)| result)
     }
 }

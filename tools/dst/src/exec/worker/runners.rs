@@ -46,18 +46,12 @@ impl<'a> Runners<'a> {
         Ok(Runners { tasks, launch })
     }
 
-    /// Makes the runners take their workers from `idle`, and return them to it. Such runners must be asked only for
-    /// runs and traces, because a reused worker has been confined without a directory to which it may write.
+    /// Makes the runners take their workers from `idle`, and return them to it.
     pub(crate) fn reusing(mut self, idle: &IdleWorkers) -> Runners<'a> {
         if let Some(launch) = &mut self.launch {
             launch.idle = Some(idle.clone());
         }
         self
-    }
-
-    /// A new runner in a worker process, if processes are used.
-    pub(crate) fn remote<'b>(&'b self, stop: &'b Stop) -> Option<Remote<'b>> {
-        self.launch.as_ref().map(|launch| Remote::new(launch, Side::First, self.tasks, stop))
     }
 
     /// A new runner.

@@ -1,4 +1,4 @@
-//! The worker: `dst worker`, a process that makes runs for a sweep.
+//! The worker: `dst worker`, a process that makes runs for a command.
 //!
 //! One thread reads requests, and another thread executes them. When the parent is gone, the reader ends the process,
 //! even during a run. A third thread is the [watchdog](super::watchdog). A worker may have further processes, which are
@@ -8,46 +8,36 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
-use std::path::Path;
 use std::sync::mpsc::{self, Receiver};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{process, thread};
 
 use anyhow::{Context, Result, anyhow};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use seedbed::boundary::Profile;
 use seedbed::scenario::Draft;
-use seedbed::{Report, Scenario, Snapshots, Usage};
+use seedbed::trace::Kind;
+use seedbed::{Scenario, Snapshots, Usage};
 use toolchains::test::variables::provide_variables;
 
+use super::capture::{Capture, Item, Tracing};
 use super::in_process::InProcess;
 use super::limits::memory_in_use;
 use super::output::MARK;
 use super::process::NAME_HANG;
-use super::protocol::{Inbox, Reply, Request, Setup, TaskText, send};
+use super::protocol::{Inbox, Outbox, Reply, Request, Setup, TaskText};
 use super::task::Task;
 use super::watchdog::{self, Watchdog};
-use super::{RunResult, Runner, Side};
+use super::{Run, RunResult, Side};
 use crate::base::exit::{BadInput, Exit};
 use crate::catalog::registry::Registry;
-
-/// The factor by which the time limit is raised for a run that is recorded or frozen.
-pub(super) const RECORDING_FACTOR: u32 = 4;
-
-/// The functions that make the run of a seed and write its files to a directory. The caller knows their formats.
-pub(crate) struct Writers {
-    /// For a run that returns.
-    pub bundle: fn(&Task<'_>, u64, &Path) -> Result<Report>,
-    /// For a run that ends or hangs the worker.
-    pub partial: fn(&Task<'_>, u64, &Path) -> Result<()>,
-}
 
 /// The main function of a worker, which serves requests until the parent closes the connection.
 ///
 /// # Errors
 ///
 /// If no sweep started this process, or the connection fails.
-pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
+pub(crate) fn run(registry: &Registry<'_>) -> Result<Exit> {
     let stream = connection()?;
     #[cfg(target_os = "linux")]
     nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL).context("cannot tie the worker to its parent")?;
@@ -69,25 +59,28 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
     }
 
     // Notifications come from the watchdog and from the run, so the socket is shared with other threads.
-    let stream = Arc::new(Mutex::new(stream));
-    let shared = stream.clone();
-    let notify = move |reply: Reply| {
-        // If the parent is gone, the reader of requests ends the process.
-        let _ = send(&*shared.lock().unwrap_or_else(PoisonError::into_inner), &reply);
-    };
+    let outbox = Arc::new(Mutex::new(Outbox::new(stream)));
+    let shared = outbox.clone();
+    // If the parent is gone, the reader of requests ends the process.
+    let notify = move |reply: Reply| _ = lock(&shared).reply(&reply);
     let notify_fatal = notify.clone();
-    seedbed::boundary::report_fatal_failures_to(move |failure| notify_fatal(Reply::Fatal(Box::new(failure))));
+    seedbed::boundary::report_fatal_failures_to(move |failure, files| {
+        notify_fatal(Reply::Fatal(Box::new(failure), Box::new(files)))
+    });
     Profile::enable();
     let watchdog = Watchdog::start(setup.timeout, setup.memory, move |overrun| {
         notify(overrun.map_or(Reply::Alive, |overrun| Reply::Overran(overrun, Profile::current())))
     })?;
     let reply = |reply: &Reply| {
-        let stream = stream.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut outbox = lock(&outbox);
         // If the reply is too large for a frame, nothing has been written yet, and an error can be sent in its place.
-        send(&*stream, reply).or_else(|error| send(&*stream, &too_large(reply, &error.to_string())))
+        outbox.reply(reply).or_else(|error| outbox.reply(&too_large(reply, &error.to_string())))
     };
 
-    let mut needs_confinement = !setup.executables.paths.is_empty();
+    #[cfg(target_os = "linux")]
+    if !setup.executables.paths.is_empty() {
+        super::confinement::confine();
+    }
     while let Some(Request::Tasks(texts)) = requests.next() {
         snapshots.set_cancelled(false);
         let tasks = match parse_tasks(texts, registry) {
@@ -98,23 +91,16 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
             }
         };
         reply(&Reply::Ready)?;
-        if needs_confinement {
-            needs_confinement = false;
-            // Confinement cannot be relaxed later, so wait for the first request, which may name an output directory.
-            #[cfg(target_os = "linux")]
-            super::confinement::confine(requests.peek().and_then(output_of));
-        }
 
         // The second side makes each run from its start, so a comparison also shows that snapshots change nothing.
         let mut runner = InProcess::on(setup.side, &tasks);
         runner.snapshots = matches!(setup.side, Side::First | Side::Measuring).then(|| snapshots.clone());
-        while let Some(request) = requests.next_if(|request| !matches!(request, Request::Tasks(_))) {
+        while let Some(Request::Run(run, capture)) = requests.next_if(|request| matches!(request, Request::Run(..))) {
             if snapshots.is_cancelled() {
                 continue;
             }
-            let is_plain = matches!(request, Request::Run(_) | Request::WritePartial(..));
-            watchdog.begin(setup.timeout.saturating_mul(if is_plain { 1 } else { RECORDING_FACTOR }));
-            let answer = answer(request, &mut runner, &tasks, writers);
+            watchdog.begin(setup.timeout, capture.time_factor());
+            let answer = answer(run, &capture, &runner, outbox.clone());
             watchdog.end();
             reply(&answer)?;
             if matches!(answer, Reply::Ran { is_last: true, .. }) {
@@ -132,13 +118,6 @@ fn supervised_snapshots(&Setup { timeout, memory, .. }: &Setup) -> Snapshots {
         watchdog::restart_account();
         cpu < timeout && memory.is_none_or(|limit| memory_in_use(pid) <= Some(limit))
     })
-}
-
-/// The directory to which a request writes. Such a request is the only one of its worker.
-#[cfg(target_os = "linux")]
-fn output_of(request: &Request) -> Option<&Path> {
-    let (Request::WriteBundle(_, directory) | Request::WritePartial(_, directory)) = request else { return None };
-    Some(Path::new(directory))
 }
 
 /// Adds idle threads and memory, to expose runs that depend on thread ids or addresses.
@@ -211,31 +190,42 @@ fn parse_tasks<'a>(texts: Vec<TaskText>, registry: &'a Registry<'_>) -> Result<V
     texts.into_iter().map(task).collect()
 }
 
-fn answer(request: Request, runner: &mut InProcess<'_>, tasks: &[Task<'_>], writers: &Writers) -> Reply {
-    if !matches!(request, Request::Lines(_)) {
-        // Separate the output of this run from that of the last. A write error must not fail the run.
-        let _ = io::stderr().write_all(&[MARK, b'\n']);
-    }
-    match request {
-        Request::Setup(_) | Request::Tasks(_) => Reply::Cannot("the worker is already set up".to_owned()),
-        Request::Run(run) => {
-            let (mut result, took) = runner.run(run).expect("nothing stops a run in this process");
-            // Output without a final newline would otherwise be lost, or attributed to the next run.
-            let _ = io::stdout().flush();
-            let measured = Box::new(result.take_measured());
-            Reply::Ran { seed: run.seed, took, result, measured, is_last: seedbed::boundary::is_panic_hook_taken() }
+fn lock(outbox: &Mutex<Outbox>) -> MutexGuard<'_, Outbox> {
+    outbox.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Makes a run, sends its items as they come, and returns the reply with its result.
+fn answer(run: Run, capture: &Capture, runner: &InProcess<'_>, outbox: Arc<Mutex<Outbox>>) -> Reply {
+    // Separate the output of this run from that of the last. A write error must not fail the run.
+    let _ = io::stderr().write_all(&[MARK, b'\n']);
+    // Polls and timers are most of the records. If they only connect causes, a crash may as well lose the last few.
+    let defers_steps = matches!(capture.trace, Tracing::WithCauses { .. });
+    let (mut result, took) = runner.stream(run, capture, move |item| _ = send_item(&item, defers_steps, &outbox));
+    // Output without a final newline would otherwise be lost, or attributed to the next run.
+    let _ = io::stdout().flush();
+    let measured = Box::new(result.take_measured());
+    Reply::Ran { seed: run.seed, took, result, measured, is_last: seedbed::boundary::is_panic_hook_taken() }
+}
+
+/// The bytes of a history that one frame holds.
+const HISTORY_PART_BYTES: usize = 1 << 20;
+
+fn send_item(item: &Item, defers_steps: bool, outbox: &Mutex<Outbox>) -> io::Result<()> {
+    match item {
+        Item::Record(record) => {
+            let is_deferred = defers_steps && matches!(record.kind, Kind::Poll | Kind::Timer | Kind::Preempt);
+            lock(outbox).record(record, !is_deferred)
         }
-        Request::Record(run) => runner.record(run).map_or_else(Reply::Cannot, Reply::Hashes),
-        Request::Freeze(run) => runner.freeze(run).map_or_else(Reply::Cannot, Reply::Report),
-        Request::WriteBundle(run, directory) => {
-            let written = (writers.bundle)(&tasks[run.scenario], run.seed, Path::new(&directory));
-            written.map_or_else(|error| Reply::Cannot(format!("{error:#}")), |report| Reply::Report(Box::new(report)))
+        Item::History(history) => {
+            let json = serde_json::to_string(history)?;
+            let mut rest = json.as_str();
+            while !rest.is_empty() {
+                let (part, later) = rest.split_at(rest.floor_char_boundary(HISTORY_PART_BYTES));
+                lock(outbox).reply(&Reply::History { json: part.to_owned(), is_last: later.is_empty() })?;
+                rest = later;
+            }
+            Ok(())
         }
-        Request::WritePartial(run, directory) => {
-            let written = (writers.partial)(&tasks[run.scenario], run.seed, Path::new(&directory));
-            Reply::Cannot(written.map_or_else(|error| format!("{error:#}"), |()| "the run returned".to_owned()))
-        }
-        Request::Lines(range) => runner.lines(range).map_or_else(Reply::Cannot, Reply::Lines),
     }
 }
 

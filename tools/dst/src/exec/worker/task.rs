@@ -7,10 +7,14 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use seedbed::boundary::HarnessError;
 use seedbed::fs::FileSystem;
 use seedbed::scenario::{Plan, Replay, ScenarioError};
-use seedbed::{DynSystem, Reseed, RunError, RunOptions, Scenario};
+use seedbed::{DynSystem, Report, Reseed, RunError, RunOptions, Scenario};
 
-use super::{RunResult, watchdog};
+use super::{RunResult, death, watchdog};
+use crate::base::observer::Observer;
 use crate::base::text;
+use crate::catalog::saved::SavedRun;
+use crate::catalog::saved::name::RunName;
+use crate::catalog::saved::store::{self, Key};
 
 /// A scenario to run, with any seed.
 #[derive(Clone)]
@@ -54,6 +58,23 @@ impl<'a> Task<'a> {
         } else {
             text::replay_line(self.scenario.path(), seed, &self.planted)
         }
+    }
+
+    /// Saves a run with its inputs, for its [replay line](Task::named_replay_line).
+    pub(crate) fn save(&self, record: Replay, report: &Report, observer: &dyn Observer) {
+        let Some(digest) = record.digest.clone() else { return };
+        let path = self.scenario.path().as_ref();
+        let run = SavedRun::new(&self.scenario, self.system, record, report);
+        store::save(&Key::of_name(path, run.replay.seed, &digest), &run, observer);
+        if death::is_death(report) {
+            store::save(&Key::of_path(path, run.replay.seed, &digest), &run, observer);
+        }
+    }
+
+    /// The command that replays exactly this run, from its saved inputs.
+    pub(crate) fn named_replay_line(&self, report: &Report) -> String {
+        let is_frozen = self.scenario.plan(report.seed).is_ok_and(|plan| plan.frozen().is_some());
+        text::replay_line(self.scenario.path(), RunName::of(report), if is_frozen { &[] } else { &self.planted })
     }
 }
 

@@ -69,6 +69,8 @@ pub(super) fn hang_after(limit: Duration) -> Duration {
 #[derive(Default)]
 struct Account {
     limit: Duration,
+    /// The further time for which the run may make progress.
+    allowance: Duration,
     used: Duration,
     without_progress: Duration,
     /// Whether the watchdog has woken up during this run. The interval before the first time is not charged, because it
@@ -81,7 +83,7 @@ impl Account {
         self.used += time;
         let is_stuck = matches!(activity, Activity::Stuck | Activity::Locked);
         self.without_progress = if is_stuck { self.without_progress + time } else { Duration::ZERO };
-        let is_over = self.used >= self.limit;
+        let is_over = self.used >= self.limit.saturating_add(self.allowance);
         let hangs = self.without_progress >= hang_after(self.limit);
         match activity {
             Activity::Advancing => is_over.then_some(Overrun::Slow),
@@ -117,9 +119,10 @@ impl Watchdog {
         Ok(watchdog)
     }
 
-    /// Begins to count the time of a run.
-    pub(crate) fn begin(&self, limit: Duration) {
-        *self.account() = Some(Account { limit, ..Account::default() });
+    /// Begins to count the time of a run, which may make progress for `factor` times the limit.
+    pub(crate) fn begin(&self, limit: Duration, factor: u32) {
+        let allowance = limit.saturating_mul(factor - 1);
+        *self.account() = Some(Account { limit, allowance, ..Account::default() });
     }
 
     /// Stops counting.
@@ -149,7 +152,8 @@ impl Watchdog {
             let overrun = if memory.is_some_and(|limit| memory_in_use(std::process::id()) > Some(limit)) {
                 Some(Overrun::Memory)
             } else if IS_RESTART_REQUESTED.swap(false, Ordering::Relaxed) || !account.is_open {
-                *account = Account { limit: account.limit, is_open: true, ..Account::default() };
+                *account =
+                    Account { limit: account.limit, allowance: account.allowance, is_open: true, ..Account::default() };
                 // A run that waits for a child uses no CPU time here, but is not blocked.
                 unreported += interval;
                 None

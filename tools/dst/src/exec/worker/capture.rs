@@ -1,0 +1,94 @@
+//! What a command asks a run for, beside its report, and the items in which that arrives.
+
+use check::lines::Line;
+use check::recording::Recording;
+use seedbed::RunOptions;
+use seedbed::trace::{Kind, Record, Recorder};
+use serde::{Deserialize, Serialize};
+
+/// What is wanted of a run. A sweep uses the default, which is only the report.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Capture {
+    pub trace: Tracing,
+    /// Whether the history is sent.
+    pub history: bool,
+    /// Whether the report has the run as a frozen scenario.
+    pub freeze: bool,
+    /// Whether the report has all that is needed to save the inputs of the run. That of a failing run always has.
+    pub inputs: bool,
+}
+
+/// The records that are sent.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Tracing {
+    #[default]
+    Off,
+    /// Those of these kinds.
+    Only(Vec<Kind>),
+    /// All but system calls, with their causes.
+    WithCauses {
+        /// Whether messages have their bytes.
+        payloads: bool,
+        /// Whether the TCP segments that only acknowledge data are included.
+        acks: bool,
+    },
+}
+
+/// One item of the stream that precedes the report of a run.
+pub(crate) enum Item {
+    Record(Record),
+    /// It comes before the checks, which may end the process.
+    History(Box<History>),
+}
+
+/// What the clients of a run have seen.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct History {
+    pub operations: Vec<Line>,
+    /// For programs, the input of their checks, which also has the versions, watches and dumps.
+    pub recording: Option<Recording>,
+}
+
+/// The factor by which the time limit is raised for a run that is traced or frozen.
+const TRACING_FACTOR: u32 = 4;
+
+impl Capture {
+    /// Only the records of these kinds.
+    pub(crate) fn of_kinds(kinds: impl IntoIterator<Item = Kind>) -> Capture {
+        let kinds = Vec::from_iter(kinds);
+        let trace = if kinds.is_empty() { Tracing::Off } else { Tracing::Only(kinds) };
+        Capture { trace, ..Capture::default() }
+    }
+
+    /// The multiple of the time limit for which the run may make progress.
+    pub(super) fn time_factor(&self) -> u32 {
+        if self.trace == Tracing::Off && !self.freeze { 1 } else { TRACING_FACTOR }
+    }
+
+    /// The options of a run that passes its items to `sink`, on its own thread.
+    pub(crate) fn options(&self, sink: impl Fn(Item) + Clone + Send + 'static) -> RunOptions {
+        let options = RunOptions::default().freeze(self.freeze).recorder(self.recorder(sink.clone()));
+        if !self.history {
+            return options;
+        }
+        options
+            .on_history(move |operations, recording| sink(Item::History(Box::new(History { operations, recording }))))
+    }
+
+    fn recorder(&self, sink: impl Fn(Item) + Send + 'static) -> Option<Recorder> {
+        let mut recorder = Recorder::new(Box::new(move |record| sink(Item::Record(record))));
+        match &self.trace {
+            Tracing::Off => None,
+            Tracing::Only(kinds) => Some(recorder.only(kinds.iter().copied())),
+            Tracing::WithCauses { payloads, acks } => {
+                if *payloads {
+                    recorder = recorder.with_payloads();
+                }
+                if !acks {
+                    recorder = recorder.without_acks();
+                }
+                Some(recorder.with_causes())
+            }
+        }
+    }
+}
