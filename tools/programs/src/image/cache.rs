@@ -4,20 +4,21 @@
 //! ```text
 //! LAYERS/rootfs            the files of all images whose list of layers has the hash LAYERS
 //! LAYERS/sha256-HASH.json  the configuration of one of these images
+//! LAYERS/*.xxh3            the checksums of the files
 //! fetched-KEY              a link to the configuration of an image that was fetched
 //! ```
 
 use std::io::{self, Error};
 use std::os::unix::fs::symlink;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-use seedbed::host::image::ROOT;
+use seedbed::host::image::{ROOT, digest_of};
 use tempfile::TempDir;
 
-use super::config;
 use super::store::{Store, sha256};
 use super::tree::Tree;
+use super::{checksums, config};
 
 pub(super) struct Cache(PathBuf);
 
@@ -34,7 +35,7 @@ impl Cache {
         TempDir::with_prefix_in("unpacking-", &self.0)
     }
 
-    /// Unpacks an image unless the cache has it, and returns the path of its configuration.
+    /// Unpacks an image unless the cache has it intact, and returns the path of its configuration.
     pub(super) fn unpack(&self, store: &Store, tag: Option<&str>) -> io::Result<PathBuf> {
         let parts = store.find(tag)?;
         let config = store.read(&parts.config)?;
@@ -44,12 +45,12 @@ impl Cache {
         }
         let directory = self.0.join(sha256(digests.join(" ")));
         let path = directory.join(format!("sha256-{}.json", sha256(&config)));
-        if path.exists() {
+        if is_intact(&path) {
             return Ok(path);
         }
 
         let scratch = self.scratch()?;
-        if !directory.exists() {
+        if !checksums::is_intact(&directory) {
             let mut tree = Tree::new(scratch.path());
             for (name, digest) in parts.layers.iter().zip(&digests) {
                 tree.apply(store.layer(name, digest, scratch.path())?)
@@ -58,8 +59,14 @@ impl Cache {
             let new = scratch.path().join("image");
             fs::create_dir(&new)?;
             tree.write(&new.join(ROOT))?;
+            checksums::write(&new)?;
+            if directory.exists() && !checksums::is_intact(&directory) {
+                // If this fails, another command has removed it.
+                _ = fs::rename(&directory, scratch.path().join("damaged"));
+            }
             // Another command may have been faster.
-            fs::rename(new, &directory).or_else(|error| if directory.exists() { Ok(()) } else { Err(error) })?;
+            fs::rename(new, &directory)
+                .or_else(|error| if checksums::is_intact(&directory) { Ok(()) } else { Err(error) })?;
         }
         let new = scratch.path().join("config");
         fs::write(&new, config)?;
@@ -70,7 +77,7 @@ impl Cache {
     /// image to the path that it is given.
     pub(super) fn fetched(&self, key: &str, save: impl FnOnce(&str) -> io::Result<()>) -> io::Result<PathBuf> {
         let link = self.0.join(format!("fetched-{}", sha256(key)));
-        if !link.exists() {
+        if !fs::read_link(&link).is_ok_and(|config| is_intact(&config)) {
             let scratch = self.scratch()?;
             let (saved, new) = (scratch.path().join("image"), scratch.path().join("link"));
             save(&saved.to_string_lossy())?;
@@ -79,4 +86,11 @@ impl Cache {
         }
         fs::read_link(link)
     }
+}
+
+/// Whether the configuration of an image and the files beside it are as they were unpacked.
+fn is_intact(config: &Path) -> bool {
+    let has_its_digest =
+        fs::read(config).is_ok_and(|bytes| digest_of(config) == Some(format!("sha256:{}", sha256(bytes))));
+    has_its_digest && config.parent().is_some_and(checksums::is_intact)
 }

@@ -8,12 +8,13 @@
 //! | `config` | what an image says about its program |
 //! | `store` | reads a layout or an archive, and verifies its digests |
 //! | `tree` | applies layers |
-//! | `cache` | the unpacked images |
+//! | `cache`, `checksums` | the unpacked images, and whether they are intact |
 //! | `fetch` | obtains an image from Docker, Podman or Skopeo |
 
 #![allow(clippy::disallowed_methods, reason = "images are unpacked on the host, before any run")]
 
 mod cache;
+mod checksums;
 mod config;
 mod fetch;
 mod store;
