@@ -1,35 +1,22 @@
 //! The table of the executables that runs can start.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
+
+use super::{Copies, Places};
 
 /// The executables that the runs of this process can start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Executables {
     /// The absolute path of each executable, by name.
     pub paths: BTreeMap<String, PathBuf>,
-    /// The directory from which relative paths of mounts are resolved. It is the working directory
-    /// of the process that prepared the executables.
-    pub directory: PathBuf,
-    /// A directory that stands in for `/` when executables, libraries and mounted directories are looked up. If it
-    /// contains copies of the [files that a run has read](super::HostFiles::read), that run can be replayed on another
-    /// host.
-    pub root: Option<PathBuf>,
-    /// The [unread files](super::HostFiles::unread) of the run that is being replayed. There are no copies of these
-    /// files, but programs see them with the given lengths. Reading one of them stops the run with an error.
-    pub unread: Arc<BTreeMap<PathBuf, u64>>,
-    /// The [modification times](super::HostFiles::modified) of the run that is being replayed. Programs see these times
-    /// instead of the modification times of the copies.
-    pub modified: Arc<BTreeMap<PathBuf, i64>>,
-    /// The [symbolic links](super::HostFiles::links) of the run that is being replayed.
-    pub links: Arc<BTreeMap<PathBuf, PathBuf>>,
-    /// The files of the replayed run that their owner has permission to execute.
-    pub runnable: Arc<BTreeSet<PathBuf>>,
-    /// The directories whose entries are unknown. Looking into one of them stops the run with an error.
-    pub unlisted: Arc<BTreeSet<PathBuf>>,
+    /// The directories of the process that prepared the executables. Relative paths of mounts begin at its project.
+    pub places: Places,
+    /// The copies that runs use in place of the files of this host.
+    pub copies: Option<Arc<Copies>>,
 }
 
 static PROVIDED: LazyLock<Mutex<Executables>> = LazyLock::new(Mutex::default);
@@ -45,21 +32,26 @@ impl Executables {
         *PROVIDED.lock().unwrap_or_else(PoisonError::into_inner) = self;
     }
 
-    /// Returns the path of a file's copy below [`root`](Executables::root), or `None` if there is no such directory.
-    pub fn copy_of(&self, path: &Path) -> Option<PathBuf> {
-        Some(self.root.as_ref()?.join(path.strip_prefix("/").unwrap_or(path)))
+    /// Returns the file that runs read for a path: its copy if it has one, and otherwise that of this host.
+    pub fn real_path(&self, path: &Path) -> PathBuf {
+        let copy = self.copies.as_ref().and_then(|copies| copies.copy_of(path));
+        copy.unwrap_or_else(|| self.places.project.join(path))
     }
 
-    /// Returns the original path of a copy below [`root`](Executables::root). Any other path is returned as it is.
+    /// Returns the original path of a copy. Any other path is returned as it is.
     pub fn original_of(&self, real: &Path) -> PathBuf {
-        let below = self.root.as_ref().and_then(|root| real.strip_prefix(root).ok());
-        below.map_or_else(|| real.to_owned(), |below| Path::new("/").join(below))
+        self.copies.as_ref().and_then(|copies| copies.original_of(real)).unwrap_or_else(|| real.to_owned())
+    }
+
+    /// Returns the directories as programs know them. With copies, they are those of the original host.
+    pub fn places_of_programs(&self) -> &Places {
+        self.copies.as_ref().map_or(&self.places, |copies| &copies.places)
     }
 
     /// Adds one executable to those of this process.
     pub fn add(name: &str, path: &Path) {
         let mut provided = PROVIDED.lock().unwrap_or_else(PoisonError::into_inner);
         provided.paths.insert(name.to_owned(), path.to_owned());
-        provided.directory = std::env::current_dir().unwrap_or_default();
+        provided.places = Places::current();
     }
 }

@@ -1,6 +1,7 @@
 //! The files of the host on which a run depends.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -17,14 +18,25 @@ pub struct HostFiles {
     pub unread: BTreeMap<PathBuf, u64>,
     /// The modification time of each mounted file and directory that was found, in nanoseconds since 1970.
     pub modified: BTreeMap<PathBuf, i64>,
-    /// The target of each symbolic link that was found.
-    pub links: BTreeMap<PathBuf, PathBuf>,
-    /// The paths whose lookup has failed.
-    pub absent: BTreeSet<PathBuf>,
+    /// The files among these that their owner may execute.
+    pub runnable: BTreeSet<PathBuf>,
+    /// The symbolic links that were found. A path that was also followed is in one of the other lists too.
+    pub links: BTreeMap<PathBuf, HostLink>,
+    /// The error number of each lookup that has failed.
+    pub absent: BTreeMap<PathBuf, i32>,
     /// The directories whose entries were listed.
     pub listed: BTreeSet<PathBuf>,
-    /// The files that were read or absent, in the order of their first use.
+    /// The paths that were read, listed or absent, in the order of their first use.
     pub order: Vec<PathBuf>,
+}
+
+/// A symbolic link of the host.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HostLink {
+    /// What readlink(2) returns.
+    pub target: PathBuf,
+    /// The modification time of the link itself, in nanoseconds since 1970.
+    pub modified: i64,
 }
 
 impl HostFiles {
@@ -33,22 +45,59 @@ impl HostFiles {
 
     /// Adds the files of another run.
     pub fn include(&mut self, other: &HostFiles) {
-        let is_new = |path: &&PathBuf| !self.read.contains_key(*path) && !self.absent.contains(*path);
+        let is_new = |path: &&PathBuf| !self.read.contains_key(*path) && !self.absent.contains_key(*path);
         self.order.extend(other.order.iter().filter(is_new).cloned());
         self.read.extend(other.read.clone());
         self.unread.extend(other.unread.clone());
         self.unread.retain(|path, _| !self.read.contains_key(path));
         self.modified.extend(other.modified.clone());
+        self.runnable.extend(other.runnable.clone());
         self.links.extend(other.links.clone());
         self.absent.extend(other.absent.clone());
         self.listed.extend(other.listed.clone());
     }
 
     /// Notes that the lookup of a path has failed.
-    pub fn note_absent(&mut self, path: &Path) {
-        if self.absent.insert(path.to_owned()) {
+    pub fn note_absent(&mut self, path: &Path, errno: i32) {
+        if self.absent.insert(path.to_owned(), errno).is_none() {
             self.order.push(path.to_owned());
         }
+    }
+
+    /// Notes that a program has listed a directory.
+    pub fn note_listed(&mut self, path: &Path) {
+        if self.listed.insert(path.to_owned()) {
+            self.order.push(path.to_owned());
+        }
+    }
+
+    /// The files that were read, with their hashes.
+    pub fn contents(&self) -> impl Iterator<Item = (&PathBuf, &String)> {
+        self.read.iter().filter(|(_, hash)| *hash != HostFiles::DIRECTORY)
+    }
+
+    /// The paths at and below a directory that are known to exist.
+    pub fn below<'a>(&'a self, directory: &'a Path) -> impl Iterator<Item = &'a Path> {
+        fn within<'a, T>(
+            all: &'a BTreeMap<PathBuf, T>,
+            directory: &'a Path,
+        ) -> impl Iterator<Item = (&'a Path, &'a T)> {
+            // The table may cover all of `/usr`, so the search ends at the first path outside of the directory.
+            let entries = all.range(directory.to_owned()..).map(|(path, value)| (path.as_path(), value));
+            entries.take_while(move |(path, _)| path.starts_with(directory))
+        }
+        let read = within(&self.read, directory).map(|(path, _)| path);
+        let unread = within(&self.unread, directory).map(|(path, _)| path);
+        let links = within(&self.links, directory).map(|(path, _)| path);
+        // Devices, FIFOs and sockets are listed, although programs are denied access to them.
+        let special =
+            within(&self.absent, directory).filter(|(_, errno)| **errno == libc::EACCES).map(|(path, _)| path);
+        read.chain(unread).chain(links).chain(special)
+    }
+
+    /// The known entries of a directory. They are complete if it was [listed](HostFiles::listed).
+    pub fn names_in<'a>(&'a self, directory: &'a Path) -> BTreeSet<&'a OsStr> {
+        self.below(directory).filter(|path| path.parent() == Some(directory)).filter_map(Path::file_name).collect()
     }
 
     /// Notes that a program has found a directory.

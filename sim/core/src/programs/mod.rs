@@ -7,12 +7,13 @@
 //! |---|---|
 //! | [`DynExecutable`], [`Runtime`] | an executable that a system declares, and the layer that runs it |
 //! | [`Executables`] | where the runs of this process find their executables |
-//! | [`HostFiles`] | what a run has used of the host |
+//! | [`HostFiles`], [`Copies`] | what a run has used of the host, and what stands in for that in its replay |
 //! | [`Choices`] | what the seed could vary in a test |
 //! | [`CodeMeter`], [`ReachedCode`], [`CodeMap`] | code coverage |
 //! | [`RunningThread`] | a thread at a breakpoint of a replay |
 //! | [`UserStreams`] | the standard streams of a command that the user runs on a node |
 
+mod copies;
 mod executables;
 mod files;
 #[doc(hidden)]
@@ -24,8 +25,9 @@ use std::path::PathBuf;
 use std::pin::Pin;
 use std::rc::Rc;
 
+pub use copies::{Copies, Fallback, Places};
 pub use executables::Executables;
-pub use files::HostFiles;
+pub use files::{HostFiles, HostLink};
 pub use platform::code::{BlockLine, CodeMap, CodeMeter, MappedFunction, ReachedBlocks, ReachedCode, SourceFile};
 use serde::{Deserialize, Serialize, Serializer};
 pub use user::{InputModes, UserStreams};

@@ -1,8 +1,8 @@
 //! The files of the host that programs read: executables, libraries, and the directories that are mounted.
 //!
 //! A process of the simulator opens each file once, when a program first reads it. Every access is noted, and the
-//! report of a run lists the files that it has read or only looked up. A bundle holds copies of them, from which the
-//! run can be replayed on another host.
+//! report of a run lists the files that it has read or only looked up. From [`Copies`] of them, the run can be
+//! replayed after they have changed, or on another host.
 //!
 //! To *void* a run means to end it with an error of the harness in place of a verdict, because the host is at fault.
 
@@ -18,29 +18,19 @@ use std::{fs, io};
 use loader::{LoadError, MappedFile};
 use seedbed_core::base::Errno;
 use seedbed_core::devices::disk::{Attributes, path_from_bytes, path_to_bytes};
-use seedbed_core::programs::Executables;
+use seedbed_core::programs::{Copies, Executables, Fallback, HostFiles, HostLink};
 use seedbed_core::world::progress::Busy;
 use seedbed_core::world::{self, Passthrough};
 use twox_hash::XxHash3_128;
 
-/// The path at which this process opens a file: within the copy, if there is one.
-fn real_path(host: &Executables, path: &Path) -> PathBuf {
-    host.copy_of(path).unwrap_or_else(|| host.directory.join(path))
-}
-
-/// Voids the run if the nearest known ancestor of a path is a directory whose entries were not copied. The copy then
-/// cannot tell whether the path exists on the original host.
+/// Voids the run if it may not ask this host, and the nearest known ancestor of a path is a directory whose entries are
+/// unknown. The copies then cannot tell whether the path exists on the original host.
 fn check_listed(host: &Executables, path: &Path) {
-    if host.unlisted.is_empty() {
-        return;
-    }
-    for ancestor in path.ancestors() {
-        if host.unlisted.contains(ancestor) {
-            return world::host::fail_not_copied(ancestor);
-        }
-        if real_path(host, ancestor).exists() {
-            return;
-        }
+    let Some(Copies { files, fallback: Fallback::None, .. }) = host.copies.as_deref() else { return };
+    let Some(known) = path.ancestors().find(|ancestor| files.below(ancestor).next().is_some()) else { return };
+    let is_directory = files.read.get(known).is_some_and(|hash| hash == HostFiles::DIRECTORY);
+    if is_directory && !files.listed.contains(known) && !files.absent.contains_key(path) {
+        world::host::fail_not_copied(known);
     }
 }
 
@@ -60,7 +50,7 @@ pub(crate) struct File {
     /// Absent for the preloaded library, which is a part of the simulator.
     path: Option<Arc<Path>>,
     pub len: u64,
-    /// Absent for a file that a bundle has left out.
+    /// Absent for a file of which the copies have only the length.
     contents: Option<Arc<Contents>>,
 }
 
@@ -102,7 +92,7 @@ impl File {
         self.contents.as_deref().map(Contents::hash).transpose()
     }
 
-    /// Returns the contents, and notes that the run depends on them. Voids the run if a bundle has left them out.
+    /// Returns the contents, and notes that the run depends on them. Voids the run if they were not copied.
     pub(crate) fn read(&self) -> io::Result<&Arc<MappedFile>> {
         if let Some(path) = &self.path {
             match self.hash()? {
@@ -219,45 +209,83 @@ pub(crate) fn status(host: &Executables, path: &Path, links: Links) -> Result<Fo
         check_listed(host, path);
     }
     world::try_with(|world| {
-        if let Ok(found) = &found {
+        if let Ok(found) = &found
+            && found.target().is_none()
+        {
             world.host.files.modified.insert(path.to_owned(), found.modified);
+            if found.is_executable && matches!(found.entry, Entry::File(_)) {
+                world.host.files.runnable.insert(path.to_owned());
+            }
         }
         SEEN.with_borrow_mut(|seen| seen.insert(key, found.clone()));
     });
     found
 }
 
-/// Looks a path up, and notes the result for the report. In a replay from a bundle, links and unread files have no
-/// copies, so the lists of the bundle are consulted first.
+/// Looks a path up, and notes the result for the report.
 fn find(host: &Executables, path: &Path, links: Links) -> io::Result<Found> {
-    let listed = |entry| Found { entry, ..Found::ANCESTOR };
-    let mut found = if links != Links::Follow
-        && let Some(target) = host.links.get(path)
-    {
-        listed(Entry::Link(target.clone()))
-    } else if let Some(&len) = host.unread.get(path) {
-        listed(Entry::File(File { path: Some(path.into()), len, contents: None }))
-    } else if host.unlisted.contains(path) {
-        listed(Entry::Directory)
-    } else {
-        let note_absent = |_: &_| _ = world::try_with(|world| world.host.files.note_absent(path));
-        look_up(path, &real_path(host, path), links).inspect_err(note_absent)?
+    let on_host = || look_up(path, &host.places.project.join(path), links);
+    let found = match &host.copies {
+        Some(copies) => look_up_copy(copies, path, links, &on_host),
+        None => on_host(),
     };
-
-    if host.root.is_some() {
-        // The copies of a bundle have the times of their own creation, and an archive may have lost their modes.
-        found.modified = host.modified.get(path).copied().unwrap_or(0);
-        found.is_executable = host.runnable.contains(path);
-    }
-
-    world::try_with(|world| match &found.entry {
-        Entry::File(file) => world.host.files.note_found(path, file.len),
-        Entry::Directory => world.host.files.note_directory(path),
-        Entry::Link(target) => {
-            world.host.files.links.insert(path.to_owned(), target.clone());
+    world::try_with(|world| {
+        let files = &mut world.host.files;
+        match &found {
+            Ok(Found { entry: Entry::File(file), .. }) => files.note_found(path, file.len),
+            Ok(Found { entry: Entry::Directory, .. }) => files.note_directory(path),
+            Ok(Found { entry: Entry::Link(target), modified, .. }) => {
+                files.links.insert(path.to_owned(), HostLink { target: target.clone(), modified: *modified });
+            }
+            Err(error) => files.note_absent(path, error.raw_os_error().unwrap_or(libc::EIO)),
         }
     });
-    Ok(found)
+    found
+}
+
+/// Answers a lookup as the original host did.
+fn look_up_copy(
+    copies: &Copies,
+    path: &Path,
+    links: Links,
+    on_host: &dyn Fn() -> io::Result<Found>,
+) -> io::Result<Found> {
+    let files = &copies.files;
+    let link = files.links.get(path);
+    if let Some(HostLink { target, modified }) = link
+        && links != Links::Follow
+    {
+        return Ok(Found { entry: Entry::Link(target.clone()), modified: *modified, is_executable: true });
+    }
+    let modified = files.modified.get(path).copied().unwrap_or(0);
+    let file = |entry| Found { entry, modified, is_executable: files.runnable.contains(path) };
+    if let Some(copy) = copies.copy_of(path) {
+        let vanished = |error: &_| world::fail_host(format!("cannot read the copy {}: {error}", copy.display()));
+        return Ok(file(look_up(path, &copy, Links::Follow).inspect_err(vanished)?.entry));
+    }
+    if files.read.contains_key(path) {
+        return Ok(Found { modified, ..Found::ANCESTOR });
+    }
+    if let Some(&len) = files.unread.get(path) {
+        let contents = match (copies.fallback == Fallback::Host).then(on_host) {
+            Some(Ok(Found { entry: Entry::File(current), .. })) if current.len == len => current.contents,
+            _ => None,
+        };
+        return Ok(file(Entry::File(File { path: Some(path.into()), len, contents })));
+    }
+    if let Some(&errno) = files.absent.get(path) {
+        return Err(io::Error::from_raw_os_error(errno));
+    }
+
+    // No saved run has made this lookup.
+    let is_missing_from_listing = link.is_none()
+        && path.file_name().is_some()
+        && path.parent().is_some_and(|parent| files.listed.contains(parent));
+    match copies.fallback {
+        Fallback::Host if !is_missing_from_listing => on_host(),
+        Fallback::None if files.below(path).any(|inner| inner != path) => Ok(Found::ANCESTOR),
+        _ => Err(io::Error::from_raw_os_error(libc::ENOENT)),
+    }
 }
 
 /// Asks the host's file system about `real`, which the report knows as `path`. Devices, FIFOs and sockets give
@@ -289,39 +317,33 @@ fn look_up(path: &Path, real: &Path, links: Links) -> io::Result<Found> {
 
 /// The names in a directory, sorted. A link that the host may not follow has none.
 pub(crate) fn list(host: &Executables, path: &Path, links: Links) -> io::Result<Vec<String>> {
-    if matches!(status(host, path, links), Ok(Found { entry: Entry::Link(_), .. }) | Err(Errno(libc::EXDEV))) {
-        return Ok(Vec::new());
+    match status(host, path, links) {
+        Ok(Found { entry: Entry::Link(_), .. }) | Err(Errno(libc::EXDEV)) => return Ok(Vec::new()),
+        Ok(Found { entry: Entry::File(_), .. }) => return Err(io::Error::from_raw_os_error(libc::ENOTDIR)),
+        Ok(Found { entry: Entry::Directory, .. }) => {}
+        Err(Errno(errno)) => return Err(io::Error::from_raw_os_error(errno)),
     }
     let _passthrough = Passthrough::begin();
     check_listed(host, path);
-    let real = real_path(host, path);
-    let name = |entry: fs::DirEntry| to_text(entry.file_name().as_ref());
-    let names = fs::read_dir(&real).and_then(|entries| entries.map(|entry| entry.map(name)).collect());
-    let mut names: Vec<String> = names.inspect_err(|error| fail_if_host_error(&real, error))?;
-
-    // In a bundle, some entries are only listed, and have no copy in the directory.
-    let from = path.to_owned()..;
-    names.extend(names_in(path, host.unread.range(from.clone()).map(|(file, _)| file)));
-    names.extend(names_in(path, host.links.range(from.clone()).map(|(link, _)| link)));
-    names.extend(names_in(path, host.unlisted.range(from)));
+    let mut names: Vec<String> = match &host.copies {
+        Some(copies) if copies.fallback == Fallback::None || copies.files.listed.contains(path) => {
+            copies.files.names_in(path).into_iter().map(|name| to_text(name.as_ref())).collect()
+        }
+        _ => {
+            let real = host.places.project.join(path);
+            let name = |entry: fs::DirEntry| to_text(entry.file_name().as_ref());
+            let names = fs::read_dir(&real).and_then(|entries| entries.map(|entry| entry.map(name)).collect());
+            names.inspect_err(|error| fail_if_host_error(&real, error))?
+        }
+    };
     names.sort_unstable();
-    names.dedup();
 
-    // The run depends on these names. Looking each one up notes it, so that a bundle will have it.
-    world::try_with(|world| world.host.files.listed.insert(path.to_owned()));
+    // The run depends on these names. Looking each one up notes it, so that the copies will have it.
+    world::try_with(|world| world.host.files.note_listed(path));
     for name in &names {
         _ = status(host, &path.join(to_path(name)), Links::Keep);
     }
     Ok(names)
-}
-
-/// The names of those paths that are directly in a directory. The paths must be sorted, and begin at that directory.
-/// The search stops at the first path outside it, because the lists of a shard may cover all of `/usr`.
-fn names_in<'a>(directory: &'a Path, paths: impl Iterator<Item = &'a PathBuf>) -> impl Iterator<Item = String> {
-    let below = paths.take_while(move |path| path.starts_with(directory));
-    below
-        .filter(move |path| path.parent() == Some(directory))
-        .filter_map(|path| Some(to_text(path.file_name()?.as_ref())))
 }
 
 /// Voids the run if an error says something about the state of the host, and not about the file.

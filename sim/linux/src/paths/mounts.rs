@@ -75,8 +75,8 @@ pub(crate) fn executable_path(program: &Spawn) -> String {
 /// The path that a program sees for a file of the host that it has mapped. A library that it cannot open seems to be in
 /// `/lib`, so that a run does not depend on where it is.
 pub(super) fn path_of_mapped(program: &Spawn, real: &Path) -> String {
-    // A mount may have a relative path. That begins at the working directory, or in a bundle at the root of the copy.
-    let base = if program.host.root.is_some() { Path::new("/") } else { &program.host.directory };
+    // A mount may have a relative path. That begins at the working directory.
+    let base = &program.host.places_of_programs().project;
     let as_relative = real.strip_prefix(base).ok().and_then(|relative| visible_path(program, relative));
     let visible = as_relative.or_else(|| visible_path(program, real));
     let in_lib = || format!("lib/{}", to_text(real.file_name().unwrap_or_default().as_ref()));

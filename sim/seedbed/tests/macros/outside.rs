@@ -129,6 +129,7 @@ fn an_invalid_scenario_or_a_vacuous_run_is_no_pass() {
         ("[system]\nname = \"other\"", "names the system `other`, expected one of the test's systems: sleeper"),
         (&format!("{CALM}[[workload]]\nname = \"writes\""), "unknown workload"),
         (&format!("{CALM}[expect.run]\ncrash = 1"), "crash"),
+        (&format!("{CALM}[[fault]]\nat = '1s'\nfor = '1s'\ndo.disk_stall = 'server'"), "never took effect"),
     ] {
         let printed = with_new_file("new.toml", text, "cargo test", 101);
         assert!(printed.contains(expected), "{printed}");

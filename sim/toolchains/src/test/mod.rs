@@ -1,6 +1,7 @@
 //! Test executables: how their output is read, and how a run reports that a test has failed.
 
 pub mod output;
+pub mod places;
 pub mod runner;
 pub mod suite;
 pub mod variables;

@@ -14,7 +14,7 @@
 //! | `sh` | takes too long as it is: [`crate::examples`] runs it with fewer seeds |
 //!
 //! A line `...` stands for omitted lines, and `…` for a part of a line. The word `SEED` in a command stands for the
-//! seed that the last failure has offered for a replay, and `TIME` for the time of that failure. The README shows
+//! run that the last failure has offered for a replay, and `TIME` for the time of that failure. The README shows
 //! the numbers of one such run, which another build of Redis would change, so any numbers match them. The references
 //! are tested beside the code that they describe.
 
@@ -26,7 +26,7 @@ use std::process::Command;
 use regex_lite::Regex;
 use tempfile::TempDir;
 
-use crate::{FIXED_DATE, files, root, scratch};
+use crate::{FIXED_DATE, STORE, files, root, scratch};
 
 const BOOK: &str = "tools/book";
 
@@ -350,13 +350,17 @@ impl Shell {
         let line = line.replace(" TIME ", &format!(" {} ", self.time));
         let script = format!("PATH='{}':$PATH; {}{line} 2>&1", self.bin.path().display(), self.prelude);
         let mut shell = Command::new("sh");
+        shell.env("DST_STORE", STORE);
         let output =
             shell.args(["-c", &script, env!("CARGO_BIN_EXE_dst")]).current_dir(&self.directory).output().unwrap();
         let printed = String::from_utf8_lossy(&output.stdout).replace(&format!("{}/", root().display()), "");
         // `dst explain` describes a failure without failing itself.
-        let is_failure = |line: &str| line.trim_start_matches("test result: ").starts_with("FAIL");
+        let is_failure =
+            |line: &str| line.trim_start_matches("test result: ").trim_start_matches("STILL ").starts_with("FAIL");
         let fails = shown.lines().any(is_failure) && !command.contains("dst explain ");
-        assert_eq!(output.status.code(), Some(i32::from(fails)), "the exit code of `{command}`\n{printed}");
+        let is_other_run = shown.contains("NOT THE SAME RUN");
+        let code = if is_other_run && !fails { 4 } else { i32::from(fails) };
+        assert_eq!(output.status.code(), Some(code), "the exit code of `{command}`\n{printed}");
         // Line numbers change with every edit of the system, and the alignment changes with them.
         let of_gdb = |line: &str| line.replace(|c: char| c.is_ascii_digit() || c == ' ', "");
         let normalize = if command.starts_with(GDB) { of_gdb } else { self.normalize };
@@ -364,11 +368,11 @@ impl Shell {
         if command.contains("dst new scenario ") {
             self.fix_dates();
         }
-        let last_word = |line: &str| line.rsplit(' ').next()?.parse::<u64>().ok();
+        let name = Regex::new(r"dst replay \S+ (\d+@\w+)").unwrap();
         // A sweep may find several bugs, and the page goes on with the one that it shows.
-        let shown_first = matched.into_iter().chain(printed.lines());
-        if let Some(seed) = shown_first.filter(|line| line.contains("dst replay ")).find_map(last_word) {
-            self.seed = seed.to_string();
+        let mut shown_first = matched.into_iter().chain(printed.lines());
+        if let Some(found) = shown_first.find_map(|line| name.captures(line)) {
+            self.seed = found[1].to_owned();
         }
         if let Some((_, rest)) = printed.lines().find_map(|line| line.strip_prefix("FAIL ")?.split_once(" at ")) {
             self.time = rest.split([':', ' ']).next().unwrap().to_owned();

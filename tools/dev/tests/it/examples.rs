@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::LazyLock;
 
-use crate::{book, files, root, scratch};
+use crate::{STORE, book, files, root, scratch};
 
 /// What stands for something of the reader's, and an example of that.
 const PLACEHOLDERS: [(&str, &str); 7] = [
@@ -133,7 +133,8 @@ fn run_all(text: &str, commands: impl Iterator<Item = String>) -> usize {
     // The example systems are native, so they have no shell. The tests of `tools` run one.
     let is_ours =
         |command: &String| !command.contains(['{', '<']) && !is_elsewhere(command) && !command.ends_with("-- sh");
-    let commands: Vec<String> = commands.filter(is_ours).collect();
+    // Only a sweep can name a run, so `book` has the examples with a digest.
+    let commands: Vec<String> = commands.filter(is_ours).filter(|command| !command.contains("@DIGEST")).collect();
     if commands.is_empty() {
         return 0;
     }
@@ -150,10 +151,10 @@ fn run_all(text: &str, commands: impl Iterator<Item = String>) -> usize {
         if let [replay, file] = &args[..]
             && replay == "replay"
             && !directory.path().join(file).exists()
-            && text.contains(&format!("--freeze {file}"))
+            && text.contains(&format!("--keep {file}"))
         {
-            let last: &Vec<String> = replayed.as_ref().expect("a run to freeze");
-            run(directory.path(), &[&last[..], &["--freeze".to_owned(), file.clone()]].concat(), command);
+            let last: &Vec<String> = replayed.as_ref().expect("a run to keep");
+            run(directory.path(), &[&last[..], &["--keep".to_owned(), file.clone()]].concat(), command);
         }
         // Once is enough for what leaves nothing behind.
         if done.insert(args.clone()) {
@@ -282,7 +283,7 @@ fn run(directory: &Path, args: &[String], shown: &str) -> Vec<u8> {
         false if args[0] == "test" => (dst.to_owned(), root().join("tools/dst/tests/suite")),
         false => (dst.to_owned(), directory.to_owned()),
     };
-    let output = Command::new(program).current_dir(directory).args(args).output().unwrap();
+    let output = Command::new(program).env("DST_STORE", STORE).current_dir(directory).args(args).output().unwrap();
     let may_fail = ["sweep", "replay", "merge", "resume"].contains(&args.first().map_or("", String::as_str));
     let code = output.status.code();
     let has = |flag: &str| args.iter().any(|arg| arg == flag);

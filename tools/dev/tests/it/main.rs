@@ -48,6 +48,9 @@ use tempfile::TempDir;
 /// `dst new` writes the date of tomorrow into a scenario. Tests replace it, so that they make the same runs each day.
 const FIXED_DATE: &str = "2026-01-01";
 
+/// The store of the commands that provoke failures, in place of the user's.
+const STORE: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/store");
+
 /// The root of the repository.
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap()

@@ -7,8 +7,9 @@ use seedbed::{Failure, Report};
 use crate::base::exit::BadInput;
 use crate::base::text;
 use crate::exec::batch::Batch;
-use crate::exec::worker::Run;
+use crate::exec::worker::capture::Capture;
 use crate::exec::worker::task::Task;
+use crate::exec::worker::{self, Run};
 
 /// A failing run: the starting point of `shrink`, `explain --diff nearest` and `explain --likelihood`.
 pub(crate) struct FailingRun {
@@ -27,23 +28,40 @@ impl FailingRun {
     ///
     /// If the run passes, is vacuous or does not finish.
     pub(crate) fn of(task: &Task<'_>, seed: u64, batch: &Batch) -> Result<FailingRun> {
-        let report = batch.with_runner(std::slice::from_ref(task), |runner| {
-            runner.freeze(Run { scenario: 0, seed }).map_err(|why| unfinished_error(&why, &task.replay_line(seed)))
-        });
-        let mut report = *report?;
+        FailingRun::of_report(task, FailingRun::freeze(task, seed, batch)?)
+    }
+
+    /// Makes the run, and returns its report with the frozen scenario.
+    ///
+    /// # Errors
+    ///
+    /// If the run cannot be made.
+    pub(crate) fn freeze(task: &Task<'_>, seed: u64, batch: &Batch) -> Result<Report> {
+        let capture = Capture { freeze: true, ..Capture::default() };
+        let run = Run { scenario: 0, seed };
+        batch.with_runner(std::slice::from_ref(task), |runner| Ok(*worker::traced(runner, run, &capture, drop)?))
+    }
+
+    /// Takes the result of [`FailingRun::freeze`].
+    ///
+    /// # Errors
+    ///
+    /// As [`FailingRun::of`].
+    pub(crate) fn of_report(task: &Task<'_>, mut report: Report) -> Result<FailingRun> {
+        let seed = report.seed;
+        if let Some(death) = report.violations().chain(&report.known).find(|failure| failure.kind.ends_process()) {
+            let why = death.explanation.lines().next().unwrap_or_default();
+            let title = format!("the run did not finish: {}: {why}", death.signature);
+            return Err(BadInput::error(
+                title,
+                format!("its trace shows how far it got: {} --trace", task.replay_line(seed)),
+            ));
+        }
         let failure = failure(task, seed, &report)?;
         let frozen = report.frozen.take().context("the report lacks the frozen run")?;
         let frozen = ScenarioFile::read("frozen.toml", &frozen).context("the frozen run is invalid")?;
         Ok(FailingRun { report, failure, frozen })
     }
-}
-
-/// The error for a run that ended its process.
-pub(crate) fn unfinished_error(why: &str, replay: &str) -> anyhow::Error {
-    BadInput::error(
-        format!("the run did not finish: {why}"),
-        format!("its trace shows how far it got: {replay} --trace"),
-    )
 }
 
 /// The failure of a run.

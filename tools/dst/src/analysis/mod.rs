@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `failing` | a failing run, from which the searches start |
 //! | `shrink` | the smallest scenario that still has the failure |
+//! | `retest`, `rate` | whether a failure still occurs, and how many seeds it takes to tell |
 //! | `nearest` | the passing run that differs least from the failing one |
 //! | `likelihood` | when the failure became inevitable |
 //! | `file_systems` | the file systems on which the failure still occurs |
@@ -15,4 +16,6 @@ pub(crate) mod file_systems;
 pub(crate) mod likelihood;
 pub(crate) mod metrics;
 pub(crate) mod nearest;
+pub(crate) mod rate;
+pub(crate) mod retest;
 pub(crate) mod shrink;

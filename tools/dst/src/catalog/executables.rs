@@ -77,7 +77,7 @@ pub(crate) fn prepare<'a>(
 }
 
 /// Fails if a system has programs, and this host cannot run any.
-pub(super) fn check_host(system: &Description) -> Result<()> {
+fn check_host(system: &Description) -> Result<()> {
     let Some(executable) = system.executables.first() else { return Ok(()) };
     let help = "see \"Supported hosts\" in the book";
     executable.runtime().check_host().map_err(|error| BadInput::error(error.to_string(), help))
@@ -92,8 +92,8 @@ pub(crate) struct MissingMount<'a> {
 
 /// The first mount of a system that the runs of this process would not find.
 pub(crate) fn missing_mount(system: &Description) -> Option<MissingMount<'_>> {
-    // A bundle and a shard have their own copies.
-    if Executables::provided().root.is_some() {
+    // A saved run and a shard have their own copies.
+    if Executables::provided().copies.is_some() {
         return None;
     }
     let (path, error) = system.mounts.iter().find_map(|path| Some((path, fs::metadata(path).err()?)))?;

@@ -11,11 +11,12 @@ use seedbed::host::DynExecutable;
 use seedbed::host::image::image_named;
 use seedbed::scenario::{Diagnostic, Draft, Replay, ScenarioError, suggest};
 use seedbed::system::Description;
+use seedbed::tally::Expectations;
 use twox_hash::XxHash3_128;
 
 use crate::base::exit::{BadInput, BadScenarios};
-use crate::catalog::bundled;
 use crate::catalog::executables::{MissingMount, help_to_install, missing_mount};
+use crate::catalog::inputs;
 use crate::catalog::presets::presets;
 use crate::catalog::programs;
 use crate::catalog::registry::{Entry, Registry, help_for_omitted};
@@ -64,6 +65,8 @@ pub(crate) struct Loaded<'a> {
     pub inputs: BTreeMap<String, String>,
     /// The `[expect]` table, with its implied bounds.
     pub expect: seedbed::scenario::Expect,
+    /// What the file expects of a sweep.
+    pub expectations: Expectations,
     /// Warnings about settings that can have no effect.
     pub warnings: ScenarioError,
 }
@@ -78,40 +81,19 @@ impl Loaded<'_> {
         self.scenario.plan_for(self.entry.system, &self.entry.description, seed)
     }
 
-    /// Combines the seed and the planted bugs of a command line with the file's `[replay]` table. The table applies if
-    /// the command line has no seed and the file is not a frozen run. Its planted bugs apply only if `planted` is
-    /// empty.
-    pub(crate) fn named_run(&self, seed: Option<u64>, planted: &[String]) -> (Option<u64>, Vec<String>) {
-        let table_applies = seed.is_none() && self.frozen().is_none();
-        match &self.replay {
-            Some(replay) if table_applies => {
-                let planted = if planted.is_empty() { replay.planted.clone() } else { planted.to_vec() };
-                (Some(replay.seed), planted)
-            }
-            _ => (seed, planted.to_vec()),
-        }
-    }
-
     /// The `[replay]` table, if the file is a frozen run.
     pub(crate) fn frozen(&self) -> Option<&Replay> {
         self.replay.as_ref().filter(|replay| replay.frozen.is_some())
     }
 
-    /// The `[replay]` table, if the file is a [corpus entry](crate::catalog::kept_run).
-    pub(crate) fn kept_run(&self) -> Option<&Replay> {
-        self.replay.as_ref().filter(|replay| replay.digest.is_some())
+    /// The `[replay]` table, if the file is a [saved run](crate::catalog::saved).
+    pub(crate) fn saved_run(&self) -> Option<&Replay> {
+        self.replay.as_ref().filter(|replay| replay.is_saved_run())
     }
 
-    /// The digest that the run of a corpus entry must have. It is `None` for a system with programs, whose digest
-    /// changes with every build of an executable or a library.
-    pub(crate) fn expected_digest(&self) -> Option<&str> {
-        let has_programs = !self.entry.description.executables.is_empty();
-        if has_programs { None } else { self.kept_run()?.digest.as_deref() }
-    }
-
-    /// The seed of the only run that a sweep makes of a frozen run or corpus entry.
+    /// The seed of the only run that a sweep makes of a saved run.
     pub(crate) fn only_seed(&self) -> Option<u64> {
-        self.frozen().or(self.kept_run()).map(|replay| replay.seed)
+        self.saved_run().map(|replay| replay.seed)
     }
 
     /// Identifies the version of the scenario: XXH3-128 of its text, with its bases and included files, in hexadecimal.
@@ -179,7 +161,7 @@ fn walk(directory: &Path, scope: Scope, found: &mut BTreeSet<PathBuf>) -> Result
         // A link to a directory is not followed: it may lead back here.
         if entry.file_type().with_context(cannot)?.is_dir() {
             // Skip a bundle's copies of host files, whose names may end in `.toml` too.
-            let has_copies = path.ends_with(bundled::ROOT) && path.with_file_name(bundled::MANIFEST).exists();
+            let has_copies = path.ends_with(inputs::FILES) && path.with_file_name(inputs::MANIFEST).exists();
             let is_out_of_scope = scope != Scope::All && path.file_name().is_some_and(|name| name == LARGE);
             let is_ignored = path.join(IGNORE).exists();
             if !has_copies && !is_out_of_scope && !is_ignored {
@@ -239,13 +221,23 @@ pub(crate) fn load_as<'a>(path: &Path, system: &str, registry: &'a Registry<'_>)
     load_draft(&Draft::new(draft.source().replacing(place, &format!("{system:?}"))), registry)
 }
 
-fn load_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Result<Loaded<'a>, ScenarioError> {
+/// As [`load_one`], for a text that has been read.
+pub(crate) fn load_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Result<Loaded<'a>, ScenarioError> {
     let Examined { entry, scenario, findings } = examine_draft(draft, registry);
     match (entry, scenario) {
         (Some(entry), Some(scenario)) if !findings.has_errors() => {
             let plan = scenario.plan(0)?;
+            let expectations = Expectations::of(&plan);
             let expect = seedbed::scenario::Expect { sweep: plan.expect_sweep(), ..plan.expect };
-            Ok(Loaded { scenario, entry, replay: plan.replay, inputs: plan.inputs, expect, warnings: findings })
+            Ok(Loaded {
+                scenario,
+                entry,
+                replay: plan.replay,
+                inputs: plan.inputs,
+                expect,
+                expectations,
+                warnings: findings,
+            })
         }
         _ => Err(findings),
     }
@@ -316,7 +308,7 @@ fn examine_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Examined<'a> 
     let seedbed::scenario::Examined { scenario, mut findings } =
         seedbed::scenario::examine(draft, entry.map(|entry| entry.system));
     // A bundle has its own copies of the executables.
-    let is_in_bundle = || Path::new(draft.source().path()).with_file_name(bundled::MANIFEST).exists();
+    let is_in_bundle = || Path::new(draft.source().path()).with_file_name(inputs::MANIFEST).exists();
     if let Some(entry) = entry
         && registry.is_built_in(&entry.description.name)
         && !findings.has_errors()

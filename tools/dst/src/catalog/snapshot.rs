@@ -1,7 +1,7 @@
 //! The snapshot of a sweep: copies of the host files that its programs need, so that shards on other machines run the
 //! same programs. It is unrelated to the snapshots that a worker makes by forking.
 //!
-//! The layout is that of a [bundle's programs](super::bundled). A bundle serves one known run, but a snapshot serves
+//! It has the layout of all [inputs](super::inputs). A bundle serves one known run, but a snapshot serves
 //! runs that have not been made yet. So besides the files that it *copies*, it *lists* files that those runs are likely
 //! to look for, with their metadata only. A run stops with an error if it reads a file that is only listed, or looks
 //! into a directory whose entries were not listed. The sweep then adds that file, and resubmits the shard.
@@ -13,12 +13,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use seedbed::Report;
-use seedbed::host::Executables;
+use seedbed::host::{Fallback, HostLink, Places};
 
-use super::bundled::{MANIFEST, Manifest, copy_in, is_runnable, stays_below};
 use super::executables::{Built, DIRECTORY, hash_of};
+use super::inputs::changes::{is_runnable, modified_ns};
+use super::inputs::{Inputs, MANIFEST};
 use crate::base::exit::BadInput;
-use crate::base::files;
 
 /// A mount of at most this many bytes is copied completely. Most files of a larger one, such as `/usr/lib`, are never
 /// read.
@@ -34,7 +34,9 @@ const SYSTEM_LINKS: [&str; 4] = ["/bin", "/sbin", "/lib", "/lib64"];
 /// The snapshot in the directory of a sweep.
 pub(crate) struct Snapshot {
     directory: PathBuf,
-    manifest: Manifest,
+    inputs: Inputs,
+    /// The directories that were added since it was opened.
+    directories: BTreeSet<PathBuf>,
 }
 
 impl Snapshot {
@@ -49,12 +51,12 @@ impl Snapshot {
     ///
     /// If its manifest cannot be read.
     pub(crate) fn open(directory: &Path) -> Result<Snapshot> {
-        let manifest = if Snapshot::exists(directory) {
-            Manifest::read(directory).map_err(|error| damaged(&directory.join(MANIFEST), &error.to_string()))?
+        let inputs = if Snapshot::exists(directory) {
+            Inputs::read(directory).map_err(damaged)?
         } else {
-            Manifest::default()
+            Inputs { places: Places::current(), ..Inputs::default() }
         };
-        Ok(Snapshot { directory: directory.to_owned(), manifest })
+        Ok(Snapshot { directory: directory.to_owned(), inputs, directories: BTreeSet::new() })
     }
 
     /// Checks that this host still has the files that were copied.
@@ -63,10 +65,16 @@ impl Snapshot {
     ///
     /// If one has changed, so that the results of the sweep are about other programs.
     pub(crate) fn check_originals(&self) -> Result<()> {
-        let Some((path, how)) = self.first_mismatch(Path::to_owned) else { return Ok(()) };
-        let sweep = self.directory.display();
-        let title = format!("`{}` has changed since the sweep `{sweep}` began: {how}", path.display());
-        Err(BadInput::error(title, "restore the file, or remove the sweep's directory to start over"))
+        for (path, expected) in self.inputs.files.contents() {
+            let found = hash_of(path).unwrap_or_else(|error| format!("none: {error}"));
+            if found != *expected {
+                let sweep = self.directory.display();
+                let how = format!("expected the hash {expected}, found {found}");
+                let title = format!("`{}` has changed since the sweep `{sweep}` began: {how}", path.display());
+                return Err(BadInput::error(title, "restore the file, or remove the sweep's directory to start over"));
+            }
+        }
+        Ok(())
     }
 
     /// Checks that the copies have the hashes in the manifest.
@@ -75,77 +83,62 @@ impl Snapshot {
     ///
     /// If one is missing, or has other contents.
     pub(crate) fn check_copies(&self) -> Result<()> {
-        match self.first_mismatch(|path| copy_in(&self.directory, path)) {
-            Some((copy, how)) => Err(damaged(&copy, &how)),
-            None => Ok(()),
-        }
+        self.inputs.verify(&self.directory).map_err(damaged)
     }
 
-    /// Returns the first file whose hash is not the one in the manifest, with a description of the difference.
-    /// `locate` maps a path in the manifest to the file to check.
-    fn first_mismatch(&self, locate: impl Fn(&Path) -> PathBuf) -> Option<(PathBuf, String)> {
-        for (path, expected) in self.manifest.files.iter().filter(|(_, hash)| *hash != DIRECTORY) {
-            let file = locate(path);
-            let found = hash_of(&file).unwrap_or_else(|error| format!("none: {error}"));
-            if found != *expected {
-                return Some((file, format!("expected the hash {expected}, found {found}")));
-            }
-        }
-        None
-    }
-
-    /// Converts the snapshot into the settings that make runs use its copies instead of the files of their host.
-    ///
-    /// # Errors
-    ///
-    /// If the working directory is gone.
-    pub(crate) fn into_executables(self) -> Result<Executables> {
-        Ok(self.manifest.into_executables(&self.directory)?)
+    /// Makes the runs of this process use its copies, and no file of their host.
+    pub(crate) fn provide(&self) {
+        self.inputs.provide(&self.directory, Fallback::None);
     }
 
     /// Adds an executable.
     pub(crate) fn add_executable(&mut self, name: &str, Built { path, hash }: &Built) {
-        self.manifest.executables.insert(name.to_owned(), path.clone());
-        self.manifest.files.insert(path.clone(), hash.clone());
+        self.inputs.executables.insert(name.to_owned(), path.clone());
+        self.inputs.files.note_read(path, hash);
     }
 
-    /// Marks a file or directory to be copied by [`Snapshot::write`], unless it cannot be read.
+    /// Marks a file to be copied by [`Snapshot::write`], unless it cannot be read. A directory is listed.
     pub(crate) fn add_file(&mut self, path: &Path) {
-        if !self.has_copy(path)
-            && let Ok(hash) = hash_of(path)
-        {
-            self.manifest.files.insert(path.to_owned(), hash);
+        if self.has_copy(path) {
+            return;
+        }
+        if path.is_dir() {
+            self.inputs.files.note_directory(path);
+            self.inputs.files.note_listed(path);
+            entries(path).for_each(|entry| self.list(entry));
+        } else if let Ok(hash) = hash_of(path) {
+            self.inputs.files.note_read(path, &hash);
         }
     }
 
-    /// Whether a file is copied, as opposed to only listed.
+    /// Whether it has the contents of a file or the entries of a directory, as opposed to only their metadata.
     pub(crate) fn has_copy(&self, path: &Path) -> bool {
-        self.manifest.files.contains_key(path)
+        let files = &self.inputs.files;
+        files.listed.contains(path) || files.read.get(path).is_some_and(|hash| hash != DIRECTORY)
     }
 
     /// Adds the files that a run has read, and lists those that it has only looked up.
     pub(crate) fn add_run(&mut self, report: &Report) {
-        self.manifest.files.extend(report.programs.files.read.clone());
-        self.manifest.unread.extend(report.programs.files.unread.clone());
-        self.manifest.modified.extend(report.programs.files.modified.clone());
-        self.manifest.links.extend(report.programs.files.links.clone());
+        let files = &report.measured.host_files;
+        self.inputs.files.include(files);
+        let directories = files.read.iter().filter(|(_, hash)| *hash == DIRECTORY);
+        self.directories.extend(directories.map(|(path, _)| path.clone()));
     }
 
     /// Lists the files that other runs are likely to look for: the entries of [`SYSTEM_DIRECTORIES`], of each directory
     /// added so far, and of each directory that contains an added file. The last group covers the shared libraries that
     /// lie next to those that the trial runs have loaded.
     pub(crate) fn list_neighbours(&mut self) {
-        let directory_of = |(path, hash): (&PathBuf, &String)| match hash.as_str() {
-            DIRECTORY => Some(path.clone()),
-            _ => path.parent().filter(|_| path.is_absolute()).map(Path::to_owned),
-        };
-        let directories =
-            self.manifest.files.iter().filter_map(directory_of).chain(SYSTEM_DIRECTORIES.map(PathBuf::from));
-        for directory in BTreeSet::from_iter(directories) {
+        let mut directories = std::mem::take(&mut self.directories);
+        let absolute = self.inputs.files.contents().filter(|(path, _)| path.is_absolute());
+        directories.extend(absolute.filter_map(|(path, _)| Some(path.parent()?.to_owned())));
+        directories.extend(SYSTEM_DIRECTORIES.map(PathBuf::from));
+        for directory in directories {
             self.add_file(&directory);
-            for path in entries(&directory) {
-                self.list(path);
-            }
+        }
+        // A run that has listed a directory has not followed its links.
+        for link in Vec::from_iter(self.inputs.files.links.keys().cloned()) {
+            self.list(link);
         }
         for path in SYSTEM_LINKS {
             self.list(path.into());
@@ -156,19 +149,22 @@ impl Snapshot {
     /// link and as a file, because the dynamic linker follows the links of the host.
     fn list(&mut self, path: PathBuf) {
         let target = fs::read_link(&path).ok().filter(|target| target.to_str().is_some());
+        let files = &mut self.inputs.files;
         if let Ok(file) = fs::metadata(&path) {
             if file.is_file() {
-                self.manifest.unread.insert(path.clone(), file.len());
+                files.note_found(&path, file.len());
             } else if file.is_dir() && target.is_none() {
-                self.manifest.unlisted.insert(path.clone());
+                files.note_directory(&path);
+            }
+            files.modified.entry(path.clone()).or_insert(modified_ns(&file));
+            if is_runnable(&file) {
+                files.runnable.insert(path.clone());
             }
         }
-        if let Ok(own) = fs::symlink_metadata(&path) {
-            let modified = own.mtime().saturating_mul(1_000_000_000).saturating_add(own.mtime_nsec());
-            self.manifest.modified.entry(path.clone()).or_insert(modified);
-        }
-        if let Some(target) = target {
-            self.manifest.links.insert(path, target);
+        if let Some(target) = target
+            && let Ok(link) = fs::symlink_metadata(&path)
+        {
+            files.links.insert(path, HostLink { target, modified: modified_ns(&link) });
         }
     }
 
@@ -196,51 +192,17 @@ impl Snapshot {
     /// # Errors
     ///
     /// If a file cannot be copied, or has changed meanwhile.
-    pub(crate) fn write(&mut self) -> Result<()> {
-        let Manifest { files, unread, modified, unlisted, runnable, .. } = &mut self.manifest;
-        for (path, hash) in &*files {
-            copy(path, hash, &self.directory)?;
-        }
-        unread.retain(|path, _| !files.contains_key(path));
-        unlisted.retain(|path| !files.contains_key(path));
-        *runnable = modified.keys().filter(|path| is_runnable(path)).cloned().collect();
-        Ok(files::replace(&self.directory.join(MANIFEST), serde_json::to_string(&self.manifest)? + "\n")?)
+    pub(crate) fn write(&self) -> Result<()> {
+        let help =
+            "the shards need this file; free up space in --results, and let no build or editor write to the file";
+        self.inputs.copy_to(&self.directory, &[]).map_err(|error| BadInput::error(format!("{error:#}"), help))?;
+        self.inputs.write(&self.directory)
     }
 }
 
-fn damaged(file: &Path, how: &str) -> anyhow::Error {
-    let title = format!("the sweep's copy of its programs is damaged: `{}`: {how}", file.display());
+fn damaged(error: anyhow::Error) -> anyhow::Error {
+    let title = format!("the sweep's copy of its programs is damaged: {error:#}");
     BadInput::error(title, "remove that file, and rerun the `cargo dst sweep` command that wrote it")
-}
-
-/// Copies a file into the snapshot in `directory` unless it is there already, and checks the hash of the copy.
-fn copy(path: &Path, hash: &str, directory: &Path) -> Result<()> {
-    let copy = copy_in(directory, path);
-    let shown = path.display();
-    if !stays_below(path) {
-        let title = format!("expected a mount within the working directory, found `{shown}`");
-        return Err(BadInput::error(title, "mount it by its absolute path, so that it can be copied for the shards"));
-    }
-    let is_copied = || hash_of(&copy).is_ok_and(|found| found == hash);
-    if is_copied() {
-        return Ok(());
-    }
-    let written = match hash {
-        DIRECTORY => fs::create_dir_all(&copy),
-        _ => fs::create_dir_all(files::directory(&copy)).and_then(|()| files::replace(&copy, fs::read(path)?)),
-    };
-    if let Err(error) = written {
-        let title = format!("cannot copy `{shown}` to `{}`: {error}", copy.display());
-        return Err(BadInput::error(
-            title,
-            "the shards need this file; free up space in --results, or mount fewer files",
-        ));
-    }
-    if !is_copied() {
-        let help = "run the command again when no build, upgrade or editor is writing to the file";
-        return Err(BadInput::error(format!("`{shown}` changed while it was being copied for the shards"), help));
-    }
-    Ok(())
 }
 
 /// Whether a path leads to something inside of a directory.

@@ -1,6 +1,7 @@
 //! `dst export`: a run in the formats of other tools.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use clap::{ArgGroup, Args};
@@ -11,7 +12,8 @@ use crate::base::text;
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::{LimitFlags, RunArgs};
-use crate::commands::origin;
+use crate::commands::origin::Origin;
+use crate::exec::batch::Batch;
 use crate::exec::recording::RecordOptions;
 use crate::exec::worker::Workers;
 use crate::report::export::{history, pcap, perfetto};
@@ -56,7 +58,8 @@ Examples:
 
 Histories follow Jepsen's conventions: a process performs one operation at a time, and performs no more after an \
 operation with an unknown outcome. Each operation records its model and isolation level, or else its system, so \
-`dst check-history` needs no options to check the file.";
+`dst check-history` needs no options to check the file. For programs, a last line has all else that the clients saw, \
+such as versions, watches and dumps. Jepsen's checkers skip it, and `dst check-history` repeats the checks of the run.";
 
 /// Runs the command.
 ///
@@ -76,12 +79,12 @@ pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console,
     };
 
     if history::is_history(&args.run.scenario) {
-        let lines = history::read(&args.run.scenario)?;
+        let (lines, recording) = history::read(&args.run.scenario)?;
         if let Some(file) = history_file
             && args.pcap.is_none()
             && args.perfetto.is_none()
         {
-            write(file, history::serialize(&lines, file.path()).as_bytes(), "history")?;
+            write(file, history::serialize(&lines, recording.as_ref(), file.path()).as_bytes(), "history")?;
             return Ok(Exit::Passed);
         }
         let title =
@@ -89,10 +92,11 @@ pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console,
         return Err(BadInput::error(title, "for the other formats, specify a scenario and a seed"));
     }
 
-    let (subject, seed) = origin::of(&args.run, registry, console)?;
+    let origin = Origin::of(&args.run, registry, console)?;
     let payloads = args.pcap.is_some();
     let options = RecordOptions { payloads, ..RecordOptions::default() };
-    let run = origin::record(&subject, seed, &args.run, workers, args.limits.get(), options)?;
+    let batch = Batch::new(workers, args.limits.get(), Arc::new(console.clone())).interruptible()?;
+    let run = origin.recording(options, &batch, console)?;
     if let Some(file) = pcap_file {
         write(file, &pcap::capture(&run), "packets")?;
     }
@@ -100,8 +104,14 @@ pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console,
         write(file, &perfetto::trace(&run).context("cannot write the trace")?, "trace")?;
     }
     if let Some(file) = history_file {
-        let lines = check::jepsen::renumbered(run.report.history.as_deref().unwrap_or_default());
-        write(file, history::serialize(&lines, file.path()).as_bytes(), "history")?;
+        let help = "`cargo dst replay` with `--kind op` prints its operations up to that point";
+        let history = run
+            .report
+            .history
+            .as_deref()
+            .ok_or_else(|| BadInput::error("the run did not finish, so it has no history", help))?;
+        let lines = check::jepsen::renumbered(history);
+        write(file, history::serialize(&lines, run.of_clients.as_ref(), file.path()).as_bytes(), "history")?;
     }
-    Ok(Exit::Passed)
+    Ok(origin.exit())
 }

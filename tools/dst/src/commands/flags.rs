@@ -9,6 +9,7 @@ use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use seedbed::{Size, Stream, Time};
 
+use crate::catalog::saved::name::RunName;
 use crate::commands::console::Console;
 use crate::exec::batch::Batch;
 use crate::exec::worker::Workers;
@@ -18,12 +19,12 @@ use crate::sweep::summary::Minimums;
 /// The run that a command is about.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct RunArgs {
-    /// A scenario file, a frozen run, or a bundle directory written by `dst sweep --bundles`
+    /// A scenario file, a saved run, or a bundle directory written by `dst sweep --bundles`
     #[arg(value_name = "SCENARIO")]
     pub scenario: PathBuf,
-    /// The seed of the run; not needed for a shrunk scenario, a frozen run or a corpus entry, which contain their seed
-    #[arg(value_name = "SEED")]
-    pub seed: Option<u64>,
+    /// A seed, which runs on today's files, or a run as a sweep names it; not needed for a saved run
+    #[arg(value_name = "SEED[@DIGEST]")]
+    pub seed: Option<RunName>,
     #[command(flatten)]
     pub planted: Planted,
     #[command(flatten)]
@@ -33,7 +34,7 @@ pub(crate) struct RunArgs {
 /// `--current-build`
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct CurrentBuild {
-    /// Run the current build of the programs instead of the copies stored in a bundle, for example to test a fix
+    /// Use today's scenario, programs and files instead of the saved inputs of the run
     #[arg(id = "current_build", long = "current-build")]
     pub is_current: bool,
 }

@@ -1,7 +1,7 @@
 //! The command line. Each command is one module, with its flags and its help.
 //!
-//! The commands share `flags` and `reports`; `origin` and `preflight`, which find and try the run that the arguments
-//! name; and the terminal: `console`, `wrap`, `progress`, `error`.
+//! The commands share `flags` and `reports`; `origin`, which finds the run that the arguments name; and the
+//! terminal: `console`, `wrap`, `progress`, `error`.
 
 mod check;
 mod check_history;
@@ -17,10 +17,10 @@ mod maelstrom;
 mod man;
 mod new;
 mod origin;
-mod preflight;
 mod progress;
 mod replay;
 mod reports;
+mod retest;
 mod schema;
 mod shrink;
 #[cfg(test)]
@@ -39,10 +39,9 @@ use seedbed::DynSystem;
 use crate::base::exit::Exit;
 use crate::base::text;
 use crate::catalog::registry::Registry;
-use crate::catalog::{bundled, programs};
-use crate::exec::worker::serve::{self, Writers};
-use crate::exec::worker::{Workers, process};
-use crate::report::{bundle, partial};
+use crate::catalog::saved::store;
+use crate::catalog::{inputs, programs};
+use crate::exec::worker::{Workers, process, serve};
 use console::Console;
 
 /// Test distributed systems in a deterministic simulator, and replay any failure from its seed
@@ -72,6 +71,8 @@ enum Command {
     Shrink(shrink::ShrinkArgs),
     /// Show what happened in a run, or how it differs from another run
     Explain(explain::ExplainArgs),
+    /// Search the current code for a saved failure, to tell whether it is fixed
+    Retest(retest::RetestArgs),
     /// Export a run for Wireshark, Perfetto or Jepsen's checkers
     Export(export::ExportArgs),
     /// Compare the availability and consistency of two systems during a partition
@@ -104,7 +105,7 @@ enum Command {
 /// The commands, as the help groups them.
 const GROUPS: [(&str, &[&str]); 3] = [
     ("Find bugs", &["sweep", "test", "merge", "compare", "maelstrom", "check-history"]),
-    ("Understand a failure", &["replay", "shrink", "explain", "export"]),
+    ("Understand and fix a failure", &["replay", "shrink", "explain", "export", "retest"]),
     ("Write scenarios and systems", &["list", "new", "check"]),
 ];
 
@@ -172,6 +173,7 @@ pub(crate) fn main(systems: &[Box<dyn DynSystem>]) -> Exit {
 
 fn open_terminal() -> Result<Console> {
     let console = Console::terminal()?;
+    store::enable()?;
     programs::allow_delegation(console.raw_stdout()?);
     Ok(console)
 }
@@ -201,7 +203,7 @@ pub(crate) fn run(
         Ok(cli) => catch_unwind(AssertUnwindSafe(|| dispatch(cli.command, systems, console, workers)))
             .unwrap_or_else(|_| Err(anyhow!("a panic occurred outside of any run; see its message above"))),
     };
-    bundled::forget();
+    inputs::forget();
     done.unwrap_or_else(|error| error::print(&error, console))
 }
 
@@ -216,6 +218,7 @@ fn dispatch(command: Command, systems: &[Box<dyn DynSystem>], console: &Console,
         Command::Explain(args) => explain::run(&args, &registry, console, workers),
         Command::Export(args) => export::run(&args, &registry, console, workers),
         Command::Shrink(args) => shrink::run(&args, &registry, console, workers),
+        Command::Retest(args) => retest::run(&args, &registry, console, workers),
         Command::Compare(args) => compare::run(&args, &registry, console),
         Command::Check(args) => check::run(&args, &registry, console),
         Command::CheckHistory(args) => check_history::run(&args, console),
@@ -225,6 +228,6 @@ fn dispatch(command: Command, systems: &[Box<dyn DynSystem>], console: &Console,
         Command::Schema => schema::run(&registry, console),
         Command::Completions(args) => completions::run(&args, &Cli::command(), &registry, console),
         Command::Man(args) => man::run(&args, Cli::command()),
-        Command::Worker => serve::run(&registry, &Writers { bundle: bundle::write, partial: partial::write }),
+        Command::Worker => serve::run(&registry),
     }
 }

@@ -11,9 +11,10 @@ use crate::base::cpu;
 use crate::base::exit::Exit;
 use crate::base::output::{Destination, Kind};
 use crate::catalog::registry::Registry;
+use crate::catalog::saved;
 use crate::commands::console::Console;
 use crate::commands::flags::{Parallel, RunArgs, duration};
-use crate::commands::origin;
+use crate::commands::origin::Origin;
 use crate::exec::worker::Workers;
 use crate::report::shrink::Output;
 
@@ -72,26 +73,29 @@ the file contains the smallest scenario found so far, with a note that it may no
 pub(crate) fn run(args: &ShrinkArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     let destination = args.output.as_deref().map(|file| Destination::check_or_force(file, Kind::Record, args.force));
     let destination = destination.transpose()?;
-    let (subject, seed) = origin::of(&args.run, registry, console)?;
+    let origin = Origin::of(&args.run, registry, console)?;
+    let subject = &origin.subject;
     let batch = args.parallel.batch(workers, console).interruptible()?;
 
     let cpu_before = cpu::used();
-    let failing = origin::failing(&subject, seed, &args.run, &batch)?;
-    let (original, shrunk) = smallest(failing, &subject, &batch, args.runs, args.time)?;
+    let failing = origin.failing(&batch, console)?;
+    let (original, shrunk) = smallest(failing, subject, &batch, args.runs, args.time)?;
     batch.end_idle_workers();
     let cpu = cpu::used().saturating_sub(cpu_before);
 
-    let output = Output { subject: &subject, original: &original, shrunk: &shrunk, cpu };
+    let output = Output { subject, original: &original, shrunk: &shrunk, cpu };
+    let run = output.saved_run(origin.saved_run(&original.report), args.output.as_deref(), &batch)?;
+    let scenario = saved::file::text(&run);
     // The search may have taken hours, so a result that cannot be written after all is printed instead.
-    let written = destination.map(|file| file.write(output.scenario(Some(file.path())))).transpose();
+    let written = destination.map(|file| origin.write(&file, run, console)).transpose();
     let written_file = if written.is_ok() { args.output.as_deref() } else { None };
     match written_file {
-        _ if args.json => console.json(&output.json(written_file))?,
+        _ if args.json => console.json(&output.json(&scenario))?,
         Some(_) => console.print(&output.summary(written_file))?,
         None => {
-            console.print_verbatim(&output.scenario(None))?;
+            console.print_verbatim(&scenario)?;
             console.say(&output.summary(None));
         }
     }
-    written.map(|_| Exit::Passed)
+    written.map(|_| origin.exit())
 }

@@ -2,23 +2,28 @@
 //! up most of a bundle; `sweep::bundles` adds the others.
 
 use std::fs::{self, File};
-use std::io::{self, BufWriter, Write};
+use std::io::{BufWriter, Write};
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
 
 use anstream::adapter::strip_str;
 use anyhow::Result;
 use seedbed::Report;
+use seedbed::scenario::Replay;
 use seedbed::trace::Record;
 
 use crate::base::output::Kind;
-use crate::catalog::inputs;
+use crate::catalog::saved::{self, SavedRun};
+use crate::exec::batch::Batch;
 use crate::exec::recording::{self, RecordOptions, Recording, is_shown};
 use crate::exec::worker::task::Task;
-use crate::report::{explain, partial, run};
+use crate::report::export::history;
+use crate::report::{explain, run};
 
-/// The files that every run has.
-pub(crate) const FILES: [&str; 5] = ["trace.txt", "history.jsonl", "frozen.toml", "report.json", PAGE];
+/// The saved run of a bundle.
+pub(crate) const SCENARIO: &str = "scenario.toml";
+
+/// The same run with all draws fixed.
+pub(crate) const FROZEN: &str = "frozen.toml";
 
 /// The page that shows the run.
 pub(crate) const PAGE: &str = "run.html";
@@ -29,53 +34,42 @@ pub(crate) const MINIMAL: &str = "minimal.toml";
 /// The linearizability violation as JSON. Only a run that has one gets this file.
 pub(crate) const DETAILS: &str = "linearization.json";
 
-/// The file `trace.txt`, which is written during the run.
-struct TraceFile {
-    file: BufWriter<File>,
-    /// The first write error. A listener cannot fail, so the error is reported after the run.
-    error: Option<io::Error>,
-}
-
-/// Makes the run, and writes its files to a directory.
+/// Makes the run of `replay`, and writes its files to a directory. If it ends its process, they go up to that point.
 ///
 /// # Errors
 ///
 /// If a file cannot be written, the scenario is wrong, or the harness fails.
-pub(crate) fn write(task: &Task<'_>, seed: u64, directory: &Path) -> Result<Report> {
-    let names = recording::nodes(task.system, &task.plan(seed)?)?;
+pub(crate) fn write(task: &Task<'_>, replay: &Replay, directory: &Path, batch: &Batch) -> Result<Report> {
+    let names = recording::nodes(task.system, &task.plan(replay.seed)?)?;
     let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
-
-    let file = BufWriter::new(File::create(directory.join("trace.txt"))?);
-    let trace = Arc::new(Mutex::new(TraceFile { file, error: None }));
-    let sink = trace.clone();
-    let listener = move |record: &Record| {
-        let TraceFile { file, error } = &mut *sink.lock().unwrap_or_else(PoisonError::into_inner);
-        if error.is_none() && is_shown(record.kind) {
-            *error = write!(file, "{}", strip_str(&run::trace_line(record, width))).err();
+    let mut trace = BufWriter::new(File::create(directory.join("trace.txt"))?);
+    let mut written = Ok(());
+    let write_line = |record: &Record| {
+        if written.is_ok() && is_shown(record.kind) {
+            written = write!(trace, "{}", strip_str(&run::trace_line(record, width)));
         }
     };
-    let last = Some(explain::page::MAX_EVENTS);
-    let wanted = RecordOptions { frozen: true, last, listener: Some(Box::new(listener)), ..RecordOptions::default() };
-    let run = Recording::make(task, seed, wanted)?;
-    let mut trace = trace.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(error) = trace.error.take() {
-        return Err(error.into());
-    }
-    trace.file.flush()?;
+    let options = RecordOptions { frozen: true, last: Some(explain::page::MAX_EVENTS), payloads: false };
+    let mut run = Recording::make(task, replay.seed, options, batch, write_line)?;
+    written?;
+    trace.flush()?;
 
-    partial::write_history(&directory.join("history.jsonl"), run.report.history.as_deref().unwrap_or_default())?;
-
-    let frozen = run.report.frozen.as_deref().unwrap_or_default();
-    fs::write(directory.join("frozen.toml"), inputs::append(frozen, task.system, &run.report))?;
+    run.replay = task.named_replay_line(&run.report);
     fs::write(directory.join(PAGE), Kind::Page.marked(explain::page::html(&run, None)?))?;
-    if let Some(details) = run::details(&run.report) {
+    let report = run.report;
+    if let Some(lines) = &report.history {
+        let file = directory.join("history.jsonl");
+        fs::write(&file, history::serialize(lines, run.of_clients.as_ref(), &file))?;
+    }
+    let saved_run = SavedRun::new(&task.scenario, task.system, replay.clone(), &report);
+    fs::write(directory.join(SCENARIO), saved::file::text(&saved_run))?;
+    if let Some(frozen) = saved_run.frozen(&report) {
+        fs::write(directory.join(FROZEN), saved::file::text(&frozen))?;
+    }
+    if let Some(details) = run::details(&report) {
         fs::write(directory.join(DETAILS), serde_json::to_string_pretty(details)? + "\n")?;
     }
-    let object = run::object(&run.report, &task.planted);
+    let object = run::object(&report, &task.planted);
     fs::write(directory.join("report.json"), serde_json::to_string_pretty(&object)? + "\n")?;
-
-    let mut report = run.report;
-    report.history = None;
-    report.frozen = None;
     Ok(report)
 }

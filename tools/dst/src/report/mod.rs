@@ -9,9 +9,9 @@
 //! | `run` | one run: header, trace, result |
 //! | `file_systems` | where a failure that needs a power loss still occurs |
 //! | `explain`, `export` | one run as a page or a story, and for Wireshark, Perfetto and Jepsen |
-//! | `bundle`, `partial` | the files of one run, and of a run that ends its process |
+//! | `bundle` | the files of one run |
 //! | `trends` | many sweeps across commits: bugs by state, and the page of `merge --trends` |
-//! | `sweep`, `test`, `shrink` | the results of these commands |
+//! | `sweep`, `test`, `shrink`, `retest` | the results of these commands |
 //! | `likelihood` | the chart of `explain --likelihood` |
 
 pub(crate) mod bundle;
@@ -22,7 +22,7 @@ pub(crate) mod file_systems;
 pub(crate) mod likelihood;
 pub(crate) mod markup;
 pub(crate) mod metrics;
-pub(crate) mod partial;
+pub(crate) mod retest;
 pub(crate) mod run;
 pub(crate) mod shrink;
 pub(crate) mod sweep;

@@ -178,7 +178,7 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
         "identity": failure.map(|failure| &failure.identity),
         "at_ns": failure.map(|failure| failure.at_ns),
         "explanation": failure.map(|failure| &failure.explanation),
-        "facts": failure.map(|failure| &failure.facts),
+        "mentions": failure.map(|failure| &failure.mentions),
     "also": Vec::from_iter(report.later_failures.iter().map(failure_object)),
         "declared": report.declared.as_ref().map(failure_object),
         "known": Vec::from_iter(report.known.iter().map(failure_object)),
@@ -220,8 +220,10 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
 
 /// A failure as JSON. It has the signature instead of the kind, because the fields of a kind are not a stable
 /// interface.
-fn failure_object(Failure { signature, identity, at_ns, explanation, facts, .. }: &Failure) -> serde_json::Value {
-    json!({ "signature": signature, "identity": identity, "at_ns": at_ns, "explanation": explanation, "facts": facts })
+pub(crate) fn failure_object(
+    Failure { signature, identity, at_ns, explanation, mentions, .. }: &Failure,
+) -> serde_json::Value {
+    json!({ "signature": signature, "identity": identity, "at_ns": at_ns, "explanation": explanation, "mentions": mentions })
 }
 
 /// Why the history is not linearizable, if that is a failure of the run.

@@ -3,6 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
+use anyhow::Result;
+use seedbed::Scenario;
+use seedbed::scenario::{Draft, Replay, Source};
 use serde_json::json;
 
 use crate::analysis::shrink::Original;
@@ -11,7 +14,12 @@ use crate::analysis::shrink::search::Shrunk;
 use crate::analysis::shrink::size::Size;
 use crate::analysis::shrink::triggers::{Necessity, SEEDS};
 use crate::base::text::{self, count, short, toml_comment};
+use crate::catalog::inputs::Inputs;
+use crate::catalog::saved::{self, SavedRun, name};
+use crate::exec::batch::Batch;
 use crate::exec::subject::Subject;
+use crate::exec::worker::capture::Capture;
+use crate::exec::worker::task::Task;
 
 /// The data from which the scenario file and the summary are made.
 pub(crate) struct Output<'a> {
@@ -26,10 +34,34 @@ pub(crate) struct Output<'a> {
 }
 
 impl Output<'_> {
-    /// The scenario file, with its replay line.
-    pub(crate) fn scenario(&self, file: Option<&Path>) -> String {
+    /// Makes the run of the result, and returns it as a saved run. `original` is the run that was shrunk.
+    ///
+    /// # Errors
+    ///
+    /// If the run cannot be made.
+    pub(crate) fn saved_run(&self, mut original: SavedRun, file: Option<&Path>, batch: &Batch) -> Result<SavedRun> {
         let case = &self.shrunk.case;
-        let from = self.subject.loaded.scenario.path();
+        let system = self.subject.loaded.entry.system;
+        let text = self.scenario(file);
+        // The digest must be that of this text, which need not be written as the last candidate was.
+        let task =
+            Task::new(Scenario::of(&Draft::new(Source::new("minimal.toml", &text)))?, system, case.planted.clone());
+        let report = batch.observe(&task, case.seed, &Capture::default(), drop)?;
+        original.derive(self.subject.loaded.scenario.path(), text);
+        let replay = Replay {
+            seed: case.seed,
+            planted: case.planted.clone(),
+            frozen: None,
+            digest: name::digest(&report),
+            ..original.replay
+        };
+        Ok(SavedRun { replay, outline: saved::outline(&report), inputs: Inputs::of_run(system, &report), ..original })
+    }
+
+    /// The scenario file, with its replay line.
+    fn scenario(&self, file: Option<&Path>) -> String {
+        let case = &self.shrunk.case;
+        let from = saved::file::in_project(self.subject.loaded.scenario.path());
         let signature = text::signature(&self.original.failure.signature);
         let mut head = format!("`{signature}`, shrunk from seed {} of {from}\n", self.original.case.seed);
         head += &format!("Replay it: {}\n", self.replay(file));
@@ -112,7 +144,7 @@ impl Output<'_> {
     }
 
     /// The summary and the scenario as JSON.
-    pub(crate) fn json(&self, file: Option<&Path>) -> serde_json::Value {
+    pub(crate) fn json(&self, scenario: &str) -> serde_json::Value {
         let (before, after) = self.sizes();
         json!({
             "type": "shrunk",
@@ -127,7 +159,7 @@ impl Output<'_> {
             "cpu_seconds": self.cpu.as_secs_f64(),
             "unfinished": self.why_unfinished(),
             "notes": self.notes(),
-            "scenario": self.scenario(file),
+            "scenario": scenario,
         })
     }
 

@@ -4,13 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use check::sort;
+use seedbed::scenario::Replay;
 use seedbed::{Failure, FailureKind, Report};
 use serde::{Deserialize, Serialize};
 use toolchains::test::is_test_failure;
 use toolchains::test::suite::is_suite_failure;
 
+use super::definition::Swept;
 use crate::analysis::file_systems::{FileSystems, Inquiry, SWEEP_BUDGET, Suspect, TRIALS};
 use crate::catalog::programs::PROGRAMS;
+use crate::catalog::saved;
 use crate::exec::batch::Batch;
 use crate::exec::recording;
 use crate::exec::subject::Subject;
@@ -37,7 +40,7 @@ fn node_to_inspect(subject: &Subject<'_>, report: &Report, failure: &Failure) ->
     }
     let nodes = recording::nodes(task.system, &task.plan(report.seed).ok()?).ok()?;
     // A history shows its violation on a client, whichever server has caused it.
-    let named = failure.facts.nodes.first();
+    let named = failure.mentions.nodes.first();
     let has_shell = |node: &&String| !node.starts_with("client-") || is_suite_failure(&failure.kind);
     named.filter(has_shell).or(nodes.first()).cloned()
 }
@@ -49,6 +52,8 @@ pub(crate) struct Bug {
     pub count: u64,
     /// The number of these runs in each scenario, by the index of the scenario.
     pub scenarios: BTreeMap<usize, u64>,
+    /// The faults that took effect in all these runs of each scenario.
+    faults: BTreeMap<usize, BTreeSet<String>>,
     /// The run with the fewest events, if possible among those without an earlier failure; on a tie, the first.
     pub best: Example,
     /// For a hang, all other runs, since each may turn out to be only slow. A sweep tolerates few hangs.
@@ -71,6 +76,9 @@ impl Bug {
             *self.scenarios.entry(scenario).or_default() += runs;
         }
 
+        for (scenario, faults) in other.faults {
+            self.faults.entry(scenario).and_modify(|own| own.retain(|name| faults.contains(name))).or_insert(faults);
+        }
         self.examples.extend(other.examples);
         sort::ascending(&mut self.examples);
         self.examples.truncate(EXAMPLES);
@@ -109,8 +117,8 @@ pub(crate) struct Example {
     pub seed: u64,
     /// The number of events, a measure of the length of the trace.
     pub events: u64,
-    /// The digest of the run.
-    pub digest: String,
+    /// The table `[replay]` of the run, without what only the whole sweep knows.
+    pub record: Replay,
     /// The kind of its failure.
     pub kind: FailureKind,
     /// The signature of that kind.
@@ -166,22 +174,35 @@ impl Bugs {
     }
 
     fn add_failure(&mut self, scenario: usize, subject: &Subject<'_>, report: &Report, failure: &Failure) {
+        let mut record =
+            Replay { failure: Some(failure.signature.clone()), ..saved::replay_table(report, &subject.planted) };
+        if let Some(saved_run) = subject.loaded.saved_run() {
+            // The one run of a corpus entry says nothing about a rate, but its file may.
+            let is_same_bug = saved_run.failure == record.failure;
+            record = Replay {
+                digest: record.digest,
+                failure: record.failure,
+                rate: saved_run.rate.filter(|_| is_same_bug),
+                ..saved_run.clone()
+            };
+        }
         let best = Example {
             scenario,
             seed: report.seed,
             events: report.events,
-            digest: report.digest.clone(),
+            record,
             kind: failure.kind.clone(),
             signature: failure.signature.clone(),
             is_later: report.failure.as_ref() != Some(failure),
             at_ns: failure.at_ns,
             node: node_to_inspect(subject, report, failure),
             explanation: failure.explanation.clone(),
-            replay: subject.replay_line(report.seed),
+            replay: subject.task().named_replay_line(report),
         };
         let bug = Bug {
             count: 1,
             scenarios: [(scenario, 1)].into(),
+            faults: [(scenario, saved::effective_faults(report))].into(),
             best,
             other_hangs: Vec::new(),
             examples: vec![(report.seed, scenario)],
@@ -206,6 +227,26 @@ impl Bugs {
         match self.by_identity.get_mut(&key) {
             Some(known) => known.add(bug),
             None => _ = self.by_identity.insert(key, bug),
+        }
+    }
+
+    /// The table `[replay]` of the best run of a bug, whose scenario has had this many runs.
+    pub(super) fn record_of(&self, bug: &Bug, swept: &Swept, runs: u64) -> Replay {
+        let Example { scenario, record, signature, .. } = &bug.best;
+        if swept.frozen_seed.is_some() {
+            return record.clone();
+        }
+        let others = self
+            .by_identity
+            .values()
+            .filter(|other| other.scenarios.contains_key(scenario))
+            .map(|other| &other.best.signature);
+        let others = BTreeSet::from_iter(others.filter(|other| *other != signature));
+        Replay {
+            faults: bug.faults[scenario].iter().cloned().collect(),
+            rate: Some([bug.scenarios[scenario], runs]),
+            other_failures: others.into_iter().cloned().collect(),
+            ..record.clone()
         }
     }
 

@@ -5,13 +5,15 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use seedbed::scenario::{Bounds, DECLARED};
+use seedbed::scenario::Bounds;
+use seedbed::tally::Expectations;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use twox_hash::XxHash3_64;
 
 use crate::base::build::Build;
 use crate::catalog::executables::Built;
+use crate::catalog::saved::name;
 use crate::exec::pool::plan::Plan;
 use crate::exec::pool::sample::Sample;
 use crate::exec::pool::shard::Shard;
@@ -101,27 +103,29 @@ pub(crate) struct Swept {
 
 impl Swept {
     fn new(Subject { loaded, planted }: &Subject<'_>) -> Swept {
-        let mut swept = Swept {
+        let Expectations { bounds, runs_for_minimums, fails, known_rates } = loaded.expectations.clone();
+        Swept {
             path: loaded.scenario.path().to_owned(),
             hash: loaded.hash(),
             system: loaded.scenario.system().to_owned(),
             planted: planted.clone(),
             frozen_seed: loaded.only_seed(),
-            digest: loaded.expected_digest().map(str::to_owned),
-            expect: loaded.expect.sweep.clone(),
-            sweep_seeds: loaded.expect.sweep_seeds,
-            fails: loaded.expect.fails.clone(),
-            known_rates: loaded.expect.known.iter().filter_map(|it| Some((it.signature.clone(), it.rate?))).collect(),
-        };
-        if loaded.kept_run().is_some() {
-            // The bounds are meant for many runs. But a run that is kept for its failure must still have it.
-            swept.expect.clear();
-            if !swept.fails.is_empty() {
-                swept.expect.insert(DECLARED.to_owned(), Bounds::at_least(1));
-            }
-            swept.sweep_seeds = Some(1);
+            digest: loaded.saved_run().and_then(name::recorded).map(str::to_owned),
+            expect: bounds,
+            sweep_seeds: runs_for_minimums,
+            fails,
+            known_rates,
         }
-        swept
+    }
+
+    /// What the scenario expects of the sum of its runs.
+    pub(super) fn expectations(&self) -> Expectations {
+        Expectations {
+            bounds: self.expect.clone(),
+            runs_for_minimums: self.sweep_seeds,
+            fails: self.fails.clone(),
+            known_rates: self.known_rates.clone(),
+        }
     }
 }
 

@@ -1,12 +1,23 @@
-//! The [corpus entries](crate::catalog::kept_run) of a sweep that pass, but with another digest than their files
-//! record.
+//! The corpus entries of a sweep that pass, but are no longer the runs that their files record.
+//!
+//! Such a run may have missed the bug for which it was kept, so a few further seeds [search](retest) for that.
 
-use serde::Serialize;
+use anyhow::Result;
+use seedbed::{Outcome, Report};
 
+use serde::{Deserialize, Serialize};
+
+use crate::analysis::rate::MIN_SEEDS;
+use crate::analysis::retest::{self, Evidence, Goal, continue_if};
 use crate::base::text;
+use crate::catalog::registry::Registry;
+use crate::catalog::saved::name;
+use crate::exec::batch::Batch;
+use crate::exec::subject::Subject;
+use crate::exec::worker::capture::Capture;
 
-/// A corpus entry whose run has changed, so that it may no longer test what it was kept for.
-#[derive(Clone, Debug, Serialize)]
+/// A corpus entry whose run has changed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Drift {
     /// The file of the run.
     pub scenario: String,
@@ -14,12 +25,99 @@ pub(crate) struct Drift {
     pub expected: String,
     /// The digest of the run.
     pub found: String,
+    /// Whether it has programs, whose digests differ with every build and between hosts.
+    pub has_programs: bool,
+    pub further_seeds: FurtherSeeds,
+}
+
+/// What the further seeds of a changed entry have shown.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum FurtherSeeds {
+    NotRun,
+    Passed,
+    Failed { seed: u64, signature: String, replay: String },
+    Inconclusive { reason: String },
 }
 
 impl Drift {
-    /// Both digests, in one line.
+    /// `None` unless the scenario is a saved run, and this is another run.
+    pub(super) fn of(subject: &Subject<'_>, report: &Report) -> Option<Drift> {
+        let record = subject.loaded.saved_run()?;
+        Some(Drift {
+            found: name::differing_digest(record, report)?,
+            expected: name::recorded(record)?.to_owned(),
+            scenario: report.scenario.clone(),
+            has_programs: report.has_programs(),
+            further_seeds: FurtherSeeds::NotRun,
+        })
+    }
+
+    /// Runs the further seeds, unless a signal arrives first.
+    ///
+    /// # Errors
+    ///
+    /// If the original scenario is invalid, or a run cannot be made.
+    pub(super) fn search<'a>(&mut self, entry: &Subject<'a>, registry: &'a Registry<'_>, batch: &Batch) -> Result<()> {
+        let record = entry.loaded.saved_run().expect("only a saved run drifts");
+        let mut bug = record.clone();
+        let original = retest::original(&bug, registry)?;
+        if original.is_none() && bug.from.is_some() {
+            // These are names in a scenario that is lost.
+            bug.faults.clear();
+        }
+        let is_shrunk = original.is_some() && entry.loaded.frozen().is_none();
+        let loaded = retest::unpinned(original.unwrap_or_else(|| entry.loaded.clone()), registry)?;
+        let mut subject = Subject { loaded, planted: entry.planted.clone() };
+
+        // The entry's own seed draws its faults even if few others do.
+        let mut evidence = Evidence::new(&bug, Goal::AnyFailure);
+        let own = batch.observe(&subject.task(), bug.seed, &Capture::default(), drop)?;
+        if evidence.add(Box::new(own)).is_continue() {
+            retest::sample(&subject, 0, batch, |report| {
+                evidence.add(report)?;
+                continue_if(evidence.runs <= MIN_SEEDS)
+            })?;
+        }
+
+        // A shrunk scenario often has its bug far more frequently than the original. But it has lost settings that
+        // other seeds may need, so only that bug counts.
+        if is_shrunk && evidence.failing.is_none() {
+            subject.loaded = retest::unpinned(entry.loaded.clone(), registry)?;
+            let mut runs = 0;
+            retest::sample(&subject, 0, batch, |report| {
+                if report.outcome == Outcome::Fail && retest::shows(&bug, &report) {
+                    evidence.add(report)?;
+                }
+                runs += 1;
+                continue_if(runs < MIN_SEEDS)
+            })?;
+        }
+        if let Some((report, replay)) = evidence.save_failing(&subject, &*batch.observer) {
+            let signature = report.failure.as_ref().expect("the run has failed").signature.clone();
+            self.further_seeds = FurtherSeeds::Failed { seed: report.seed, signature, replay };
+        } else if !batch.stop.is_interrupted() {
+            self.further_seeds = evidence
+                .why_inconclusive()
+                .map_or(FurtherSeeds::Passed, |reason| FurtherSeeds::Inconclusive { reason });
+        }
+        Ok(())
+    }
+
+    /// What has happened, in one line.
     pub(crate) fn explanation(&self) -> String {
-        format!("expected the digest {}, found {}", self.expected, self.found)
+        let rest = match &self.further_seeds {
+            FurtherSeeds::NotRun => "further seeds have not been run".to_owned(),
+            FurtherSeeds::Passed => format!("so do {MIN_SEEDS} further seeds"),
+            FurtherSeeds::Failed { seed, signature, .. } => {
+                format!("seed {seed} fails with {}", text::signature(signature))
+            }
+            FurtherSeeds::Inconclusive { reason } => reason.clone(),
+        };
+        format!(
+            "its run has changed (the digest was {:.8}, and is {:.8}), and passes; {rest}",
+            self.expected, self.found
+        )
     }
 
     /// The command that records the new digest.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use seedbed::scenario::Replay;
 use seedbed::{FailureKind, Report};
 use serde::Serialize;
 
@@ -42,6 +43,9 @@ pub(crate) struct Failure {
     pub explanation: String,
     /// The command that replays that run.
     pub replay: String,
+    /// The table `[replay]` of that run.
+    #[serde(skip)]
+    pub record: Replay,
     /// Whether the run was the same when it was repeated in a fresh process. If not, it depends on more than its
     /// seed, and `harness` has the difference.
     pub repeats: bool,
@@ -60,7 +64,13 @@ pub(crate) struct Failure {
 
 impl Failure {
     /// One of the bugs of a run, as if a sweep had seen it only there.
-    pub(crate) fn of_run(system: String, report: &Report, bug: &seedbed::Failure, replay: String) -> Failure {
+    pub(crate) fn of_run(
+        system: String,
+        report: &Report,
+        bug: &seedbed::Failure,
+        replay: String,
+        record: Replay,
+    ) -> Failure {
         let seedbed::Failure { kind, signature, identity, at_ns, explanation, .. } = bug.clone();
         Failure {
             is_later: report.failure.as_ref() != Some(bug),
@@ -76,6 +86,7 @@ impl Failure {
             events: report.events,
             explanation,
             replay,
+            record,
             repeats: true,
             file_systems: None,
             scenarios: BTreeMap::new(),
@@ -94,12 +105,15 @@ impl Failure {
         if all.iter().any(is_sibling) { &self.identity } else { &self.signature }
     }
 
-    /// The commands for debugging the failure: to replay or find the smallest scenario, to explain the run, and to look
-    /// inside it.
+    /// The commands for debugging the failure: to replay or find the smallest scenario, to explain the run, to look
+    /// inside it, and to test a fix.
     pub(crate) fn next_steps(&self) -> Vec<String> {
         let shrink = self.shrink();
-        let explain = shrink.as_ref().map(|shrink| shrink.replacen("dst shrink ", "dst explain ", 1));
-        self.minimal.clone().or(shrink).into_iter().chain(explain).chain(self.look_inside()).collect()
+        let is_bug = self.repeats && !self.kind.is_inconclusive();
+        let is_explained = shrink.is_some() || (is_bug && self.kind.ends_process());
+        let explain = is_explained.then(|| text::with_subcommand(&self.replay, "explain"));
+        let retest = is_bug.then(|| text::with_subcommand(&self.replay, "retest"));
+        [self.minimal.clone().or(shrink), explain, self.look_inside(), retest].into_iter().flatten().collect()
     }
 
     /// The command that looks inside a run of programs just before its failure.
@@ -135,7 +149,14 @@ pub(crate) struct Example {
 }
 
 /// Converts a bug of the totals to its reported form, which names scenarios by their paths instead of their indices.
-pub(super) fn failure(system: String, identity: String, bug: Bug, repeats: bool, scenarios: &[Swept]) -> Failure {
+pub(super) fn failure(
+    system: String,
+    identity: String,
+    bug: Bug,
+    record: Replay,
+    repeats: bool,
+    scenarios: &[Swept],
+) -> Failure {
     let path = |scenario: usize| scenarios[scenario].path.clone();
     let example = |(seed, scenario)| Example { scenario: path(scenario), seed };
     let best = bug.best;
@@ -150,6 +171,7 @@ pub(super) fn failure(system: String, identity: String, bug: Bug, repeats: bool,
         system,
         count: bug.count,
         replay: best.replay,
+        record,
         scenario: path(best.scenario),
         seed: best.seed,
         events: best.events,

@@ -4,12 +4,12 @@
 //! |---|---|
 //! | `definition` | the settings that determine the runs of a sweep |
 //! | `engine` | carries out a sweep, on this host or on a cluster |
-//! | `tally`, `totals` | counts the results of runs into totals: `bugs`, `counters`, `obligations`, `planted`, `probes`, `unexercised`, `unmatched` |
-//! | `confirm`, `canary` | repeats the run of each bug; searches for a planted bug |
+//! | `tally`, `totals` | counts the results of runs into totals: `bugs`, `counters`, `planted`, `probes`, `unexercised`, `unmatched` |
+//! | `confirm`, `canary` | repeats and saves the run of each bug; searches for a planted bug |
 //! | `summary`, `failure` | the totals as they are reported |
 //! | `code_coverage` | the code of executables that the runs have reached, as it is reported |
 //! | `vacuous`, `drift`, `refresh` | runs that tested nothing; corpus entries whose digests have changed |
-//! | `expect`, `unfulfilled`, `verdict` | what scenarios expect and declare, and the verdict of the sweep |
+//! | `expect`,  `verdict` | what scenarios expect and declare, and the verdict of the sweep |
 //! | `results`, `host_files` | the directory in which shards save their totals; the files on which these depend |
 //! | `cluster` | the shards of a sweep as a job of Slurm or Kubernetes |
 //! | `trends` | the records of past sweeps, and the state of each bug across commits |
@@ -30,7 +30,6 @@ pub(crate) mod engine;
 pub(crate) mod expect;
 pub(crate) mod failure;
 mod host_files;
-mod obligations;
 pub(crate) mod planted;
 pub(crate) mod probes;
 mod refresh;
@@ -41,7 +40,6 @@ pub(crate) mod test;
 pub(crate) mod totals;
 pub(crate) mod trends;
 pub(crate) mod unexercised;
-mod unfulfilled;
 pub(crate) mod unmatched;
 pub(crate) mod vacuous;
 pub(crate) mod verdict;

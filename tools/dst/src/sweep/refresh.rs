@@ -2,19 +2,22 @@
 
 use std::path::Path;
 
+use super::drift::FurtherSeeds;
 use super::summary::Summary;
-use crate::catalog::kept_run;
+use crate::catalog::saved;
 
 impl Summary {
     /// Writes the new digests to the files of the drifted runs. A run that no longer has its declared failure keeps
-    /// its old digest. The expectations must have been evaluated.
+    /// its old digest, and so does one whose further seeds have not passed.
+    /// The expectations must have been evaluated.
     pub(crate) fn refresh_digests(&mut self) {
         for drift in std::mem::take(&mut self.drifted) {
-            if self.unmet.iter().chain(&self.not_yet).any(|unmet| unmet.scenario == drift.scenario) {
+            let is_unmet = self.unmet.iter().chain(&self.not_yet).any(|unmet| unmet.scenario == drift.scenario);
+            if is_unmet || drift.further_seeds != FurtherSeeds::Passed {
                 self.drifted.push(drift);
                 continue;
             }
-            match kept_run::record_digest(Path::new(&drift.scenario), &drift.found) {
+            match saved::file::record_digest(Path::new(&drift.scenario), &drift.found) {
                 Ok(()) => self.refreshed.push(drift),
                 Err(error) => {
                     self.errors.push(format!("{error:#}"));

@@ -10,16 +10,15 @@ use seedbed::host::ReachedCode;
 use seedbed::host::image::image_digests;
 use seedbed::metric::Metrics;
 use seedbed::probe::MissedProbe;
-use seedbed::scenario::Bounds;
 use seedbed::scenario::{DECLARED, KNOWN, STATES_COMPLETE, STATES_CUT};
 use seedbed::system::{Excuse, Excuses, ObligationKind};
+use seedbed::tally::{Obligations, Shortfall};
 use serde::Serialize;
 
 use super::code_coverage::ExecutableCoverage;
 use super::definition::{Definition, Swept};
 use super::drift::Drift;
 use super::failure::{Failure, failure};
-use super::obligations::Obligations;
 use super::planted::Search;
 use super::totals::{Counts, Row, RunError, Totals, Warning, add_excuses};
 use super::unexercised::Unexercised;
@@ -115,7 +114,7 @@ pub(crate) struct Summary {
     pub unmet: Vec<Unmet>,
     /// The expectations that are not met so far, and that this sweep does not enforce.
     pub not_yet: Vec<Unmet>,
-    /// The corpus entries that pass with another digest. They fail the sweep.
+    /// The corpus entries that pass with another digest.
     pub drifted: Vec<Drift>,
     /// The corpus entries whose new digests `--refresh` has recorded.
     pub refreshed: Vec<Drift>,
@@ -184,21 +183,12 @@ pub(crate) struct Secondary {
 pub(crate) struct Unmet {
     /// The scenario.
     pub scenario: String,
-    /// The name of the counter.
-    pub name: String,
-    /// The bounds on the counter.
-    pub expected: Bounds,
-    /// The value of the counter.
-    pub found: u64,
+    #[serde(flatten)]
+    pub shortfall: Shortfall,
     /// The number of runs of the scenario.
     pub runs: u64,
     /// Whether the expectation is not enforced because the scenario has had too few runs.
     pub too_short: bool,
-    /// Whether it says only that too little has happened, and nothing about the system.
-    #[serde(skip)]
-    pub is_inconclusive: bool,
-    /// What was expected and found, and what may be the reason, or why it is not enforced.
-    pub explanation: String,
     /// The command for a sweep that enforces the expectation.
     pub replay: String,
 }
@@ -265,19 +255,16 @@ impl Summary {
         let asked = request.seeds.as_ref().map(|_| definition.plan(shard.unwrap_or(Shard::WHOLE)).total());
         let complete = asked == Some(totals.made());
 
-        let mut bugs: Vec<_> = totals.bugs.by_identity.into_iter().collect();
+        let mut bugs: Vec<_> = totals.bugs.by_identity.clone().into_iter().collect();
         // A test that fails only after another one probably has the same cause, so it is listed last.
         sort::by_key(&mut bugs, |(_, bug)| (bug.best.is_later, bug.best.scenario, bug.best.seed));
         let failures = bugs.into_iter().map(|((system, identity), bug)| {
             let repeats = !totals.unrepeated.contains(&(bug.best.scenario, bug.best.seed));
-            failure(system, identity, bug, repeats, swept)
+            let record =
+                totals.bugs.record_of(&bug, &swept[bug.best.scenario], totals.rows[bug.best.scenario].counts.runs);
+            failure(system, identity, bug, record, repeats, swept)
         });
 
-        let drifted = totals.drifted.into_iter().map(|(scenario, found)| Drift {
-            scenario: swept[scenario].path.clone(),
-            expected: swept[scenario].digest.clone().unwrap_or_default(),
-            found,
-        });
         let virtual_ns = nanos(totals.rows.iter().map(|row| row.virtual_ns).sum());
         let harness = |kind| move |error| Harness { kind, error };
         let differing = totals.differing.first.into_iter().map(harness(HarnessKind::Nondeterministic));
@@ -318,7 +305,7 @@ impl Summary {
             warnings: totals.warnings,
             unmet: Vec::new(),
             not_yet: Vec::new(),
-            drifted: drifted.collect(),
+            drifted: totals.drifted.into_values().collect(),
             refreshed: Vec::new(),
             scenarios,
             systems,

@@ -5,12 +5,15 @@ use std::time::Duration;
 
 use seedbed::scenario::{Diagnostic, ScenarioError};
 use seedbed::system::Excuse;
+use seedbed::tally::rated_failures;
 use seedbed::{Failure, FailureKind, Outcome, ProcessEnd, Report};
 
 use super::bugs::Example;
 use super::definition::{Definition, StopAfter};
+use super::drift::Drift;
 use super::totals::{RunError, Totals, Warning, add_excuses};
 use super::vacuous::Vacuous;
+use crate::base::observer::Observer;
 use crate::exec::pool::plan::Plan;
 use crate::exec::pool::schedule::Schedule;
 use crate::exec::subject::Subject;
@@ -45,6 +48,15 @@ impl<'a> Tally<'a> {
             }
         }
         schedule
+    }
+
+    /// Saves the best run of a bug with its inputs, given the report of its repetition.
+    pub(super) fn save(&self, key: &(String, String), report: &Report, observer: &dyn Observer) {
+        let Totals { bugs, rows, .. } = &self.totals;
+        let bug = &bugs.by_identity[key];
+        let scenario = bug.best.scenario;
+        let record = bugs.record_of(bug, &self.definition.scenarios[scenario], rows[scenario].counts.runs);
+        self.subjects[scenario].task().save(record, report, observer);
     }
 
     /// Records a nondeterministic run, once.
@@ -181,11 +193,12 @@ impl<'a> Tally<'a> {
             row.metrics.add(&report.metrics);
         }
 
-        // A run that has ended its process may count as passed, but it has no digest to compare.
-        let expected_digest = self.definition.scenarios[run.scenario].digest.as_ref();
-        let has_passed = report.outcome == Outcome::Pass && !death::is_death(report);
-        if has_passed && expected_digest.is_some_and(|digest| *digest != report.digest) {
-            totals.drifted.insert(run.scenario, report.digest.clone());
+        // A run that has ended its process may count as passed, and each further seed might take a whole timeout.
+        if report.outcome == Outcome::Pass
+            && !death::is_death(report)
+            && let Some(drift) = Drift::of(subject, report)
+        {
+            totals.drifted.insert(run.scenario, drift);
         }
 
         totals.counters.add_run(run.scenario, &report.counters);
@@ -199,7 +212,7 @@ impl<'a> Tally<'a> {
         }
 
         let expect = &subject.loaded.expect;
-        totals.counters.add_run(run.scenario, &super::expect::rated_failures(expect, report));
+        totals.counters.add_run(run.scenario, &rated_failures(expect, report));
         let missed = report.programs.missed_probes.iter().filter(|probe| !expect.is_unreachable(&probe.name));
         totals.never.extend(missed.cloned());
         totals.unexercised.add_run(subject.loaded.entry, report);

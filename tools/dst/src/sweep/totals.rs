@@ -10,13 +10,14 @@ use seedbed::host::ReachedCode;
 use seedbed::metric::Metrics;
 use seedbed::probe::MissedProbe;
 use seedbed::system::{Excuse, Excuses};
+use seedbed::tally::Obligations;
 use serde::{Deserialize, Serialize};
 
 use super::bugs::Bugs;
 use super::counters::CounterTable;
 use super::definition::Definition;
+use super::drift::Drift;
 use super::host_files::UsedFiles;
-use super::obligations::Obligations;
 use super::planted::Search;
 use super::unexercised::Unexercised;
 use super::unmatched::UnmatchedReplies;
@@ -48,8 +49,8 @@ pub(crate) struct Totals {
     pub searches: Vec<Search>,
     /// The planted bugs that are searched for in runs of their own.
     pub canaries: Vec<Search>,
-    /// The digests of the corpus entries that have drifted, by scenario.
-    pub drifted: BTreeMap<usize, String>,
+    /// The corpus entries that have drifted, by scenario.
+    pub drifted: BTreeMap<usize, Drift>,
     /// Seeds that ran nondeterministically.
     pub differing: RunErrors,
     /// The nondeterministic runs by scenario and seed, so that none is counted twice.

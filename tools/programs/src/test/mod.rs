@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use seedbed::history::{self, Op};
-use seedbed::host::Executables;
+use seedbed::host::{Executables, Places};
 use seedbed::scenario::Diagnostic;
 use seedbed::sync::oneshot;
 use seedbed::{Client, Cluster, Manifest, NoArgs, Phase, System};
@@ -18,7 +18,7 @@ use seedbed_linux::program::{Child, Executable, Program};
 use serde::{Deserialize, Serialize};
 use toolchains::build::GoCommand;
 use toolchains::test::runner::{Ending, Judge, Runner, Verdict};
-use toolchains::test::{FAILED, LEAKED, NAME, PANICKED, START, name_of_tests, variables};
+use toolchains::test::{FAILED, LEAKED, NAME, PANICKED, START, name_of_tests, places, variables};
 
 use crate::violations::{self, report_violation, report_violation_at};
 use transcript::{Bug, Transcript};
@@ -39,7 +39,8 @@ pub(crate) struct Test {
     env: BTreeMap<String, String>,
 }
 
-/// The settings of the system `test`, which runs an existing test. `dst test` generates them.
+/// The settings of the system `test`, which runs an existing test. `dst test` generates them. In paths, `{project}`
+/// stands for the working directory of `dst`, and `{home}` for the user's home directory.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "TestParams")]
@@ -91,9 +92,13 @@ impl System for Test {
 
     fn declare(&self, m: &mut Manifest<Self>) {
         let Test { runner, project, flags, target, helpers, env } = self;
-        let go = GoCommand::new(project, flags, env.clone());
+        let expand = expander();
+        let project = &expand(project);
+        let flags = &Vec::from_iter(flags.iter().map(&expand));
+        let target = &expand(target);
+        let go = GoCommand::new(project, flags, env.iter().map(|(name, value)| (name.clone(), expand(value))));
         for helper in helpers {
-            m.executable(Executable::go_helper(go.clone(), helper));
+            m.executable(Executable::go_helper(go.clone(), &expand(helper)));
         }
         if !target.is_empty() {
             m.executable(match runner {
@@ -131,19 +136,32 @@ impl Op for Run {
     const KINDS: &'static [&'static str] = &["test"];
 }
 
+/// Returns the function that replaces the placeholders in a setting.
+fn expander() -> impl Fn(&String) -> String {
+    let provided = Executables::provided();
+    // The directories are noted with the first executable, and thus before any run.
+    let places = if provided.paths.is_empty() { Places::current() } else { provided.places_of_programs().clone() };
+    move |text| places::expand(text, &places)
+}
+
 fn program(params: &Params) -> Program {
     let Params { target, helpers, args, directory, cpus, overlays, env, pass_env, patience, .. } = params;
-    let mut program = Program::new(target).args(args).current_dir(directory).cpus(*cpus).as_test(*patience);
+    let expand = expander();
+    let mut program = Program::new(expand(target))
+        .args(args.iter().map(&expand))
+        .current_dir(&expand(directory))
+        .cpus(*cpus)
+        .as_test(*patience);
     program = program.allow_panics().livelock_after(LIVELOCK);
     for directory in overlays {
-        program = program.overlay(directory);
+        program = program.overlay(expand(directory));
     }
     let built = Executables::provided().paths;
-    for helper in helpers {
-        program = program.mount(&built[helper], helper);
+    for helper in helpers.iter().map(&expand) {
+        program = program.mount(&built[&helper], &helper);
     }
     for (name, value) in env {
-        program = program.env(name, value);
+        program = program.env(name, expand(value));
     }
     for name in pass_env {
         program = program.secret_env(name, &variables::get(name).expect("`build` has found the variable"));

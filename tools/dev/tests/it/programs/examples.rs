@@ -1,6 +1,7 @@
 //! The example programs do what their README says.
 
 use std::fs;
+use std::path::Path;
 
 use serde_json::json;
 
@@ -65,8 +66,9 @@ fn assertions_fail_each_run_of_a_worker_whatever_the_host_has() {
     let bundle = failure["bundle"].as_str().unwrap();
     let source = dst.file("voidstar.c");
     fs::write(&source, "void fuzz_json_data() {} void fuzz_flush() {} long fuzz_get_random() { return 0; }").unwrap();
-    fs::create_dir_all(format!("{bundle}/root/usr/lib")).unwrap();
-    dst.prepare("cc", &format!("-shared {source} -o {bundle}/root/usr/lib/libvoidstar.so"));
+    let library = dst.file("libvoidstar.so");
+    dst.prepare("cc", &format!("-shared {source} -o {library}"));
+    add_input(Path::new(bundle), "/usr/lib/libvoidstar.so", &fs::read(library).unwrap());
     let cause = r#"`the limit holds` does not hold at asserting/src/main.rs:\d+ \{"left":3,"right":2\}"#;
     dst.assert_narrative(&format!("{bundle}/minimal.toml"), &[cause]);
 }
@@ -97,4 +99,18 @@ fn races_in_go_are_found_and_shrunk_to_three_preemptions() {
         assert!((1..=3).contains(&shrunk["after"]["preemptions"].as_u64().unwrap()), "{shrunk}");
         dst.assert_narrative(&small, &[message, &format!(r"(?m)was preempted .* in raft.\(\*Raft\).{function}$")]);
     }
+}
+
+/// Gives the host of a bundle one more file.
+fn add_input(bundle: &Path, path: &str, contents: &[u8]) {
+    let hash = format!("{:032x}", twox_hash::XxHash3_128::oneshot(contents));
+    let copy = bundle.join("files").join(seedbed::host::Copies::location(Path::new(path), &hash));
+    fs::create_dir_all(copy.parent().unwrap()).unwrap();
+    fs::write(copy, contents).unwrap();
+
+    let table = bundle.join("inputs.json");
+    let mut inputs: serde_json::Value = serde_json::from_slice(&fs::read(&table).unwrap()).unwrap();
+    inputs["files"]["read"][path] = hash.into();
+    inputs["files"]["absent"].as_object_mut().unwrap().remove(path);
+    fs::write(table, inputs.to_string()).unwrap();
 }

@@ -2,15 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Result, anyhow};
-use seedbed::Time;
+use anyhow::Result;
 use seedbed::scenario::When;
+use seedbed::trace::{self, Payload, Record};
+use seedbed::{Phase, Time};
 
-use crate::exec::worker::line::{Subject, TraceLine};
-use crate::exec::worker::{Run, Runner};
-
-/// The number of trace lines per request to a worker.
-const LINES: usize = 10_000;
+use crate::exec::worker::capture::Capture;
+use crate::exec::worker::{self, Run, Runner};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
@@ -44,31 +42,28 @@ impl Observations {
     ///
     /// If the run cannot be made.
     pub(crate) fn of(run: Run, runner: &mut dyn Runner, ops: &[String]) -> Result<Observations> {
-        let total = runner.record(run).map_err(|why| anyhow!(why))?.len();
         let mut observations = Observations::default();
         let mut in_main = false;
         let mut counts = BTreeMap::new();
-        for from in (0..total).step_by(LINES) {
-            for line in runner.lines(from..from + LINES).map_err(|why| anyhow!(why))? {
-                let TraceLine { at_ns, node, subject, .. } = line;
-                let (kind, name) = match subject {
-                    Subject::MainPhase => {
-                        in_main = true;
-                        observations.main_ns = at_ns;
-                        continue;
-                    }
-                    Subject::Event(name) => (Kind::Event, name),
-                    Subject::Invocation(kind) if ops.contains(&kind) => (Kind::Operation, kind),
-                    Subject::Invocation(_) | Subject::Task { .. } | Subject::Syscall | Subject::Other => continue,
-                };
-                if in_main {
-                    let nth = counts.entry((kind, name.clone())).or_insert(0);
-                    *nth += 1;
-                    let node = node.unwrap_or_default();
-                    observations.observed.push(Observed { at_ns, node, kind, name, nth: *nth });
+        let capture = Capture::of_kinds([trace::Kind::Phase, trace::Kind::Event, trace::Kind::Op]);
+        worker::traced(runner, run, &capture, |Record { at_ns, node, payload, .. }| {
+            let (kind, name) = match payload {
+                Payload::Phase(Phase::Main) => {
+                    in_main = true;
+                    observations.main_ns = at_ns;
+                    return;
                 }
+                Payload::Event(event) => (Kind::Event, event.name),
+                Payload::Invocation { kind } if ops.iter().any(|op| op == kind) => (Kind::Operation, kind.to_owned()),
+                _ => return,
+            };
+            if in_main {
+                let nth = counts.entry((kind, name.clone())).or_insert(0);
+                *nth += 1;
+                let node = node.unwrap_or_default();
+                observations.observed.push(Observed { at_ns, node, kind, name, nth: *nth });
             }
-        }
+        })?;
         Ok(observations)
     }
 

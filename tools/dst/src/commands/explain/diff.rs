@@ -3,21 +3,23 @@
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Result, anyhow};
-use seedbed::host::Executables;
+use anyhow::Result;
+use seedbed::Report;
 use serde_json::json;
 
 use super::ExplainArgs;
 use crate::analysis::nearest::{self, Side};
-use crate::base::exit::BadInput;
+use crate::base::exit::{BadInput, Exit};
 use crate::base::files;
 use crate::catalog::registry::Registry;
+use crate::catalog::saved::name::RunName;
 use crate::commands::console::Console;
 use crate::commands::flags::RunArgs;
-use crate::commands::origin;
+use crate::commands::origin::Origin;
 use crate::exec::batch::Batch;
 use crate::exec::divergence::{Context, Divergence, Trace};
-use crate::exec::worker::{self, Run};
+use crate::exec::worker::Run;
+use crate::exec::worker::task::Task;
 
 /// The lines that are shown around the divergence.
 const CONTEXT: Context = Context { before: 5, after: 5, has_steps: false };
@@ -28,7 +30,7 @@ pub(super) enum Other {
     /// The most similar run that passes.
     Nearest,
     /// Another seed of the same scenario.
-    Seed(u64),
+    Seed(RunName),
     /// A file that names one run, a bundle, or a trace.
     File(PathBuf),
 }
@@ -43,24 +45,12 @@ impl Other {
     }
 }
 
-/// The result of comparing two runs.
-struct Comparison {
-    names: [String; 2],
-    /// `None` if both runs have the same events.
-    divergence: Option<Divergence>,
-}
-
-/// One of the two runs, with the executables that it must be made with. Two bundles may keep different builds.
-struct Prepared<'a> {
-    side: Side<'a>,
-    executables: Executables,
-}
-
-impl<'a> Prepared<'a> {
-    /// Pairs a run with the executables that were chosen last.
-    fn new(side: Side<'a>) -> Prepared<'a> {
-        Prepared { side, executables: Executables::provided() }
-    }
+/// One side of the comparison.
+struct Compared {
+    name: String,
+    trace: Trace,
+    /// The exit code as far as this side is concerned.
+    exit: Exit,
 }
 
 /// Compares the run that `args` name with `other`, and prints the first difference.
@@ -74,78 +64,61 @@ pub(super) fn print(
     registry: &Registry<'_>,
     console: &Console,
     batch: &Batch,
-) -> Result<()> {
+) -> Result<Exit> {
     let run = &args.run;
-    let with_run = |second: RunArgs| {
-        let first = prepare(run, registry, console, batch)?;
-        compare_runs(first, prepare(&second, registry, console, batch)?, batch)
+    let named = |run: &RunArgs| -> Result<Compared> {
+        let origin = Origin::of(run, registry, console)?;
+        let (trace, report) = trace(origin.subject.task(), origin.seed, batch)?;
+        origin.compare(&report, console);
+        Ok(Compared { name: format!("{} seed {}", report.scenario, origin.seed), trace, exit: origin.exit() })
     };
-    let Comparison { names, divergence } = match other {
+    let [first, second] = match other {
         Other::Nearest => {
-            let (subject, seed) = origin::of(run, registry, console)?;
-            let failing = origin::failing(&subject, seed, run, batch)?;
-            let (first, second) = nearest::find(&subject, &failing, batch)?;
-            compare_runs(Prepared::new(first), Prepared::new(second), batch)?
+            let origin = Origin::of(run, registry, console)?;
+            let (first, second) = nearest::find(&origin.subject, &origin.failing(batch, console)?, batch)?;
+            let variant = |Side { name, task, seed }| -> Result<Compared> {
+                Ok(Compared { name, trace: trace(task, seed, batch)?.0, exit: origin.exit() })
+            };
+            [variant(first)?, variant(second)?]
         }
-        Other::Seed(seed) => with_run(RunArgs { seed: Some(*seed), ..run.clone() })?,
-        Other::File(file) => match compare_traces(&run.scenario, file)? {
-            Some(comparison) => comparison,
-            None => with_run(RunArgs { scenario: file.clone(), seed: None, ..run.clone() })?,
+        Other::Seed(seed) => [named(run)?, named(&RunArgs { seed: Some(seed.clone()), ..run.clone() })?],
+        Other::File(file) => match read_traces(&run.scenario, file)? {
+            Some(both) => both,
+            None => [named(run)?, named(&RunArgs { scenario: file.clone(), seed: None, ..run.clone() })?],
         },
     };
-
+    let divergence = Divergence::find(&first.trace, &second.trace, CONTEXT);
     if args.json {
-        return console.json(&json!({ "type": "diff", "runs": names, "parting": divergence }));
+        console.json(&json!({ "type": "diff", "runs": [first.name, second.name], "parting": divergence }))?;
+    } else {
+        let text = divergence.map_or("both have the same events\n".to_owned(), |divergence| divergence.text());
+        console.print(&format!("first   {}\nsecond  {}\n\n{text}", first.name, second.name))?;
     }
-    let [first, second] = &names;
-    let text = divergence.map_or("both have the same events\n".to_owned(), |divergence| divergence.text());
-    console.print(&format!("first   {first}\nsecond  {second}\n\n{text}"))
+    Ok(first.exit.max(second.exit))
 }
 
-/// Loads a run and chooses its executables. A bundle must still reproduce its recorded run.
-fn prepare<'a>(run: &RunArgs, registry: &'a Registry<'_>, console: &Console, batch: &Batch) -> Result<Prepared<'a>> {
-    let (subject, seed) = origin::of(run, registry, console)?;
-    if run.scenario.is_dir() {
-        let report =
-            batch.with_runner(&[subject.task()], |runner| worker::report(runner, Run { scenario: 0, seed }))?;
-        origin::check_bundle(&subject, run, &report)?;
-    }
-    let name = format!("{} seed {seed}", subject.loaded.scenario.path());
-    Ok(Prepared::new(Side { name, task: subject.task(), seed }))
+/// Makes a run with the executables that were chosen last, and returns its trace and its report.
+fn trace(task: Task<'_>, seed: u64, batch: &Batch) -> Result<(Trace, Box<Report>)> {
+    batch.with_runner(&[task], |runner| Trace::record(runner, Run { scenario: 0, seed }))
 }
 
-/// Makes both runs with a recorder, and compares their events.
-fn compare_runs(first: Prepared<'_>, second: Prepared<'_>, batch: &Batch) -> Result<Comparison> {
-    let run_of = |seed| Run { scenario: 0, seed };
-    first.executables.provide();
-    let divergence = batch.with_runner(&[first.side.task], |runner| {
-        let mut one = Trace::record(runner, run_of(first.side.seed)).map_err(|why| anyhow!(why))?;
-        second.executables.provide();
-        batch.with_runner(&[second.side.task], |runner| {
-            let mut other = Trace::record(runner, run_of(second.side.seed)).map_err(|why| anyhow!(why))?;
-            first_difference(&mut one, &mut other)
-        })
-    })?;
-    Ok(Comparison { names: [first.side.name, second.side.name], divergence })
-}
-
-/// Compares two trace files. Returns `None` if neither file is a trace.
-fn compare_traces(first: &Path, second: &Path) -> Result<Option<Comparison>> {
+/// Reads two trace files. Returns `None` if neither file is a trace.
+fn read_traces(first: &Path, second: &Path) -> Result<Option<[Compared; 2]>> {
     match (read_trace(first)?, read_trace(second)?) {
         (None, None) => Ok(None),
         (Some(one), Some(other)) => {
-            let divergence = first_difference(&mut Trace::read(&one), &mut Trace::read(&other))?;
-            Ok(Some(Comparison { names: [first, second].map(|path| path.display().to_string()), divergence }))
+            let side = |path: &Path, text| Compared {
+                name: path.display().to_string(),
+                trace: Trace::read(text),
+                exit: Exit::Passed,
+            };
+            Ok(Some([side(first, &one), side(second, &other)]))
         }
         _ => Err(BadInput::error(
             "a trace can only be compared with another trace",
             "specify either two traces or two runs",
         )),
     }
-}
-
-fn first_difference(one: &mut Trace<'_>, other: &mut Trace<'_>) -> Result<Option<Divergence>> {
-    Divergence::find(one, other, CONTEXT).map_err(|why| anyhow!(why))
 }
 
 /// Returns the text of the file if it is a trace, that is, if it begins with a time. A damaged trace is an error.

@@ -8,13 +8,13 @@ use serde_json::json;
 use super::ExplainArgs;
 use crate::analysis::failing;
 use crate::analysis::likelihood::{Sample, Search, TRIES};
+use crate::base::exit::Exit;
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::stream;
-use crate::commands::origin;
+use crate::commands::origin::Origin;
 use crate::exec::batch::Batch;
 use crate::exec::recording::Recording;
-use crate::exec::subject::Subject;
 use crate::report::likelihood::{Chart, svg};
 
 /// `--likelihood` and its settings.
@@ -38,14 +38,14 @@ impl LikelihoodArgs {
     /// Measures the chart of a run, given its report and its failure.
     fn chart<'a>(
         &self,
-        subject: &Subject<'_>,
+        origin: &Origin<'_>,
         report: &'a Report,
         failure: &'a Failure,
         batch: &Batch,
     ) -> Result<Chart<'a>> {
         let (seed, only, tries) = (report.seed, self.only, self.tries.into());
-        let samples = Search { subject, seed, failure, only, tries }.measure(batch)?;
-        Ok(Chart { samples, tries, failure, faults: &report.faults, only, replay: subject.replay_line(seed) })
+        let samples = Search { subject: &origin.subject, seed, failure, only, tries }.measure(batch)?;
+        Ok(Chart { samples, tries, failure, faults: &report.faults, only, replay: origin.command("replay") })
     }
 }
 
@@ -54,11 +54,16 @@ impl LikelihoodArgs {
 /// # Errors
 ///
 /// If the input names no run that fails, or a run cannot be made.
-pub(super) fn print(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batch: &Batch) -> Result<()> {
-    let (subject, seed) = origin::of(&args.run, registry, console)?;
-    let failing = origin::failing(&subject, seed, &args.run, batch)?;
-    let chart = args.likelihood.chart(&subject, &failing.report, &failing.failure, batch)?;
-    if args.json { console.json(&object(&chart)) } else { console.print(&chart.text()) }
+pub(super) fn print(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batch: &Batch) -> Result<Exit> {
+    let origin = Origin::of(&args.run, registry, console)?;
+    let failing = origin.failing(batch, console)?;
+    let chart = args.likelihood.chart(&origin, &failing.report, &failing.failure, batch)?;
+    if args.json {
+        console.json(&object(&chart))?;
+    } else {
+        console.print(&chart.text())?;
+    }
+    Ok(origin.exit())
 }
 
 /// Measures, and draws the chart for the page.
@@ -66,9 +71,9 @@ pub(super) fn print(args: &ExplainArgs, registry: &Registry<'_>, console: &Conso
 /// # Errors
 ///
 /// If the run does not fail, or a run cannot be made.
-pub(super) fn html(settings: &LikelihoodArgs, subject: &Subject<'_>, run: &Recording, batch: &Batch) -> Result<String> {
-    let failure = failing::failure(&subject.task(), run.report.seed, &run.report)?;
-    Ok(svg::html(&settings.chart(subject, &run.report, &failure, batch)?))
+pub(super) fn html(settings: &LikelihoodArgs, origin: &Origin<'_>, run: &Recording, batch: &Batch) -> Result<String> {
+    let failure = failing::failure(&origin.subject.task(), run.report.seed, &run.report)?;
+    Ok(svg::html(&settings.chart(origin, &run.report, &failure, batch)?))
 }
 
 fn object(chart: &Chart<'_>) -> serde_json::Value {

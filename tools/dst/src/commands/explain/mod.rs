@@ -17,7 +17,7 @@ use crate::base::text;
 use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::{Parallel, RunArgs};
-use crate::commands::origin;
+use crate::commands::origin::Origin;
 use crate::exec::batch::Batch;
 use crate::exec::recording::RecordOptions;
 use crate::exec::worker::Workers;
@@ -42,7 +42,7 @@ pub(crate) struct ExplainArgs {
     /// Print the result of --diff or --likelihood as one JSON object
     #[arg(long, requires = "analysis", conflicts_with = "text")]
     json: bool,
-    /// Print the first difference from another run, which is given as a seed, a frozen run, a bundle, a trace, or
+    /// Print the first difference from another run, which is given as a seed, a saved run, a bundle, a trace, or
     /// `nearest` for the most similar passing run
     #[arg(long, value_name = "nearest|SEED|FILE", value_parser = diff::Other::parse)]
     diff: Option<diff::Other>,
@@ -82,7 +82,8 @@ the failure. It prefers preemptions, and otherwise the run that diverges last. I
 the failure rate marks an event that the failure depends on. Use `dst replay --reseed-at` to reproduce any of the \
 reseeded runs.
 
-The exit code is 0 whether the run passes or fails.";
+The exit code is 0 whether the run passes or fails, and 4 if it is not the run that was named. A run that hangs, \
+aborts or is interrupted is shown up to that point.";
 
 /// Runs the command. The exit code is 0 whatever the run's verdict is.
 ///
@@ -92,26 +93,26 @@ The exit code is 0 whether the run passes or fails.";
 pub(crate) fn run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     let batch = args.parallel.batch(workers, console);
     if let Some(other) = &args.diff {
-        diff::print(args, other, registry, console, &batch.interruptible()?)?;
+        diff::print(args, other, registry, console, &batch.interruptible()?)
     } else if args.likelihood.is_wanted && (args.text || args.json) {
-        likelihood::print(args, registry, console, &batch.interruptible()?)?;
+        likelihood::print(args, registry, console, &batch.interruptible()?)
     } else {
-        show_run(args, registry, console, batch)?;
+        show_run(args, registry, console, batch)
     }
-    Ok(Exit::Passed)
 }
 
 /// Writes the page, or prints the summary.
-fn show_run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batch: Batch) -> Result<()> {
+fn show_run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batch: Batch) -> Result<Exit> {
     let path = args.output.as_deref().unwrap_or(Path::new("run.html"));
     let file = if args.text { None } else { Some(Destination::check_or_force(path, Kind::Page, args.force)?) };
-    let (subject, seed) = origin::of(&args.run, registry, console)?;
+    let origin = Origin::of(&args.run, registry, console)?;
+    let batch = batch.interruptible()?;
     let options = RecordOptions { last: Some(page::MAX_EVENTS), ..RecordOptions::default() };
-    let run = origin::record(&subject, seed, &args.run, batch.workers, batch.limits, options)?;
+    let run = origin.recording(options, &batch, console)?;
 
     if let Some(file) = file {
         let chart = if args.likelihood.is_wanted {
-            Some(likelihood::html(&args.likelihood, &subject, &run, &batch)?)
+            Some(likelihood::html(&args.likelihood, &origin, &run, &batch)?)
         } else {
             None
         };
@@ -124,9 +125,10 @@ fn show_run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, batc
     // If the failure follows a power loss, report the file systems on which it still occurs.
     let observer = Arc::new(OnlyProgress(batch.observer.clone()));
     let batch = Batch { observer, ..batch };
-    match file_systems::of(&run.report, &subject.task(), &batch)? {
-        Some(Loss::Irrelevant) => console.print(LOSS_IS_IRRELEVANT),
-        Some(Loss::Needed(found)) => console.print(&paragraph(&found)),
-        None => Ok(()),
+    match file_systems::of(&run.report, &origin.subject.task(), &batch)? {
+        Some(Loss::Irrelevant) => console.print(LOSS_IS_IRRELEVANT)?,
+        Some(Loss::Needed(found)) => console.print(&paragraph(&found))?,
+        None => {}
     }
+    Ok(origin.exit())
 }

@@ -17,6 +17,7 @@ use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::files;
 use crate::catalog::scenarios::Loaded;
 use crate::commands::console::Console;
+use crate::exec::subject::Subject;
 use crate::exec::worker::Workers;
 use crate::exec::worker::limits::Limits;
 use crate::exec::worker::watchdog::{Overrun, Watchdog};
@@ -39,7 +40,7 @@ struct Target<'a> {
 /// If the run does not reach the moment, or the node is not in a state for that.
 pub(super) fn run(
     args: &ReplayArgs,
-    loaded: &Loaded<'_>,
+    subject: &Subject<'_>,
     seed: u64,
     console: &Console,
     workers: Workers,
@@ -51,7 +52,8 @@ pub(super) fn run(
     };
     // With threads in place of workers, the process belongs to somebody else, and has no limits.
     let watchdog = if workers == Workers::Threads { Watchdog::default() } else { enforce(args.limits.get(), console)? };
-    let target = Target { loaded, seed, options: args.run_options(), at, node, watchdog };
+    let target =
+        Target { loaded: &subject.loaded, seed, options: args.run_options(&subject.planted), at, node, watchdog };
     let text = match &args.copy_files {
         Some(directory) => target.copy_files(directory)?,
         None if args.command.is_empty() => target.visit("show the stacks of", |branch, place| {
@@ -76,7 +78,7 @@ fn enforce(limits: Limits, console: &Console) -> Result<Watchdog> {
         process::exit(Exit::BadInput as i32);
     };
     let watchdog = Watchdog::start(limits.run_time(), limits.memory_bytes(), end)?;
-    watchdog.begin(limits.run_time());
+    watchdog.begin(limits.run_time(), 1);
     Ok(watchdog)
 }
 

@@ -1,16 +1,16 @@
 //! `dst replay`: repeats and explains the run of one seed.
 //!
 //! The output has a header, the trace (with `--trace`), the faults, the verdict, the digest and the draws (with
-//! `--verbose`). A note tells if a frozen run or corpus entry no longer has its digest.
+//! `--verbose`). It says so if the replay is not the run that was named.
 
 mod breakpoint;
 mod debugger;
-mod drift;
 mod inspect;
 mod streams;
 mod trace;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -19,23 +19,23 @@ use owo_colors::OwoColorize;
 use seedbed::fs::FileSystem;
 use seedbed::scenario::suggest;
 use seedbed::trace::Kind;
-use seedbed::{BreakAt, Outcome, Report, Reseed, RunError, RunOptions, Stream, Time};
+use seedbed::{BreakAt, Outcome, Report, Reseed, RunOptions, Stream, Time};
 use serde_json::json;
 
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::output::{self, Destination};
 use crate::base::text;
-use crate::catalog::bundled;
-use crate::catalog::inputs;
-use crate::catalog::kept_run;
 use crate::catalog::registry::Registry;
-use crate::catalog::scenarios::{self, Loaded};
+use crate::catalog::saved::file::in_project;
 use crate::commands::console::Console;
-use crate::commands::flags::{CurrentBuild, LimitFlags, Planted, duration, named, stream};
-use crate::commands::preflight::{self, Trial};
+use crate::commands::flags::{LimitFlags, RunArgs, duration, named, stream};
+use crate::commands::origin::Origin;
+use crate::exec::batch::Batch;
 use crate::exec::recording;
-use crate::exec::worker::Workers;
+use crate::exec::worker::capture::Capture;
+use crate::exec::worker::in_process::InProcess;
 use crate::exec::worker::task::Task;
+use crate::exec::worker::{Run, Side, Workers, death};
 use crate::report::run;
 
 /// `dst replay`
@@ -43,16 +43,8 @@ use crate::report::run;
 #[command(after_help = EXAMPLES)]
 #[command(group = inside())]
 pub(crate) struct ReplayArgs {
-    /// A scenario file or a frozen run
-    #[arg(value_name = "SCENARIO")]
-    pub scenario: PathBuf,
-    /// The seed of the run; not needed for a shrunk scenario, a frozen run or a corpus entry, which contain their seed
-    #[arg(value_name = "SEED")]
-    pub seed: Option<u64>,
     #[command(flatten)]
-    pub planted: Planted,
-    #[command(flatten)]
-    pub build: CurrentBuild,
+    pub run: RunArgs,
     /// Print every event except polls, timers, system calls and preemptions; use --kind to select those
     #[arg(long)]
     pub trace: bool,
@@ -75,7 +67,7 @@ pub(crate) struct ReplayArgs {
     #[arg(value_name = "COMMAND", last = true, group = "inside", conflicts_with = "json")]
     pub command: Vec<String>,
     /// Make different random choices after this virtual time; each N selects a different continuation (unstable)
-    #[arg(long, value_name = "TIME:N", value_parser = reseed, conflicts_with = "freeze")]
+    #[arg(long, value_name = "TIME:N", value_parser = reseed, conflicts_with = "keep")]
     pub reseed_at: Option<Reseed>,
     /// Restrict --reseed-at to this random stream (unstable)
     #[arg(long, value_name = "STREAM", value_parser = stream(), requires = "reseed_at")]
@@ -83,16 +75,16 @@ pub(crate) struct ReplayArgs {
     /// Simulate this file system instead of the scenario's `[disk] model`
     #[arg(long, value_name = "NAME", value_parser = named(&FileSystem::ALL, FileSystem::name))]
     pub file_system: Option<FileSystem>,
-    /// Save the run as a frozen run, in which all draws are fixed; replay it with `dst replay FILE`
-    #[arg(long, value_name = "FILE", group = "written")]
-    pub freeze: Option<PathBuf>,
-    /// Save the scenario, the seed and the digest as a regression corpus entry; run it with `dst sweep FILE`
-    #[arg(long, value_name = "FILE", group = "written", conflicts_with_all = ["reseed_at", "file_system"])]
+    /// Write the run to FILE as a saved run, which every command accepts; `dst sweep FILE` makes it a regression test
+    #[arg(long, value_name = "FILE")]
     pub keep: Option<PathBuf>,
+    /// With --keep, write a frozen run: all draws are fixed, and the faults are those that were injected
+    #[arg(long, requires = "keep")]
+    pub freeze: bool,
     #[command(flatten)]
     pub limits: LimitFlags,
-    /// Allow --freeze or --keep to overwrite an existing file
-    #[arg(long, requires = "written")]
+    /// Allow --keep to overwrite an existing file
+    #[arg(long, requires = "keep")]
     pub force: bool,
     /// Print all faults, the values that the seed has drawn, and the digest of only what the system could observe
     #[arg(short, long, conflicts_with = "json")]
@@ -131,14 +123,17 @@ impl ReplayArgs {
     }
 
     /// The options that decide what happens in the run.
-    fn run_options(&self) -> RunOptions {
-        RunOptions::default().planted(&self.planted.names).reseed(self.reseed()).model(self.file_system)
+    fn run_options(&self, planted: &[String]) -> RunOptions {
+        RunOptions::default().planted(planted).reseed(self.reseed()).model(self.file_system)
     }
 }
 
 const EXAMPLES: &str = "\
 This command executes one run again, exactly as it ran in the sweep, and prints its faults, its verdict and the \
 explanation of any failure. A sweep prints the replay command for each bug that it finds.
+
+That command names the run as SEED@DIGEST, and uses its saved inputs. If the replay is another run nevertheless, it \
+says so, and the exit code is not 0. A bare SEED runs on today's files. To test a fix, use `cargo dst retest`.
 
 Examples:
   # reproduce a run
@@ -162,7 +157,7 @@ Examples:
   cargo dst replay SCENARIO SEED --break-at 2s --node server-0 -- sh
 
   # freeze the run to a file, and replay that file
-  cargo dst replay SCENARIO SEED --freeze bug.toml
+  cargo dst replay SCENARIO SEED --keep bug.toml --freeze
   cargo dst replay bug.toml
 
   # add the run to the regression corpus
@@ -194,201 +189,127 @@ fn reseed(text: &str) -> Result<Reseed, String> {
 ///
 /// If the scenario is wrong, a flag does not fit it, the harness fails, or something cannot be written.
 pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
-    preflight::set_up_copy()?;
-    if args.scenario.is_dir() {
-        let title = format!("`{}` is a directory", args.scenario.display());
-        return Err(BadInput::error(
-            title,
-            "specify a scenario file; `cargo dst list PATH` lists the scenarios in a directory",
-        ));
+    if args.keep.is_some() && args.file_system.is_some() && !args.freeze {
+        return Err(BadInput::error("--keep cannot record --file-system in the original scenario", "add --freeze"));
     }
-    registry.check_planted(&args.planted.names)?;
-    let loaded = scenarios::load_one(&args.scenario, registry).map_err(BadScenarios::from)?;
-    // A shrunk scenario or a corpus entry supplies the seed and the planted bugs that the arguments leave out.
-    let (named_seed, names) = loaded.named_run(args.seed, &args.planted.names);
-    let args = &ReplayArgs { seed: named_seed, planted: Planted { names }, ..args.clone() };
-    let seed = seed(args, &loaded)?;
-    check_planted(args, &loaded)?;
-    if args.keep.is_some() && loaded.frozen().is_some() {
-        let title = format!("--keep needs a scenario and a seed, but `{}` is a frozen run", args.scenario.display());
-        return Err(BadInput::error(title, "copy the file instead; a sweep runs a frozen run exactly once"));
-    }
-
-    let file = args.freeze.as_deref().or(args.keep.as_deref());
-    let file = file.map(|file| Destination::check_or_force(file, output::Kind::Record, args.force)).transpose()?;
-    let plan = loaded.plan(seed).map_err(BadScenarios::from)?;
-    let nodes = recording::nodes(loaded.entry.system, &plan)?;
+    let file = args
+        .keep
+        .as_deref()
+        .map(|file| Destination::check_or_force(file, output::Kind::Record, args.force))
+        .transpose()?;
+    let origin = &Origin::of(&args.run, registry, console)?;
+    let subject = &origin.subject;
+    let plan = subject.loaded.plan(origin.seed).map_err(BadScenarios::from)?;
+    let nodes = recording::nodes(subject.loaded.entry.system, &plan)?;
     if let Some(unknown) = args.node.iter().find(|node| !nodes.contains(node)) {
         let help = suggest(unknown, "nodes", nodes.iter().map(String::as_str));
         return Err(BadInput::error(format!("there is no node `{unknown}` with this seed"), help));
     }
-    bundled::choose(&args.scenario, loaded.entry.system, args.build.is_current, console)?;
-
     // A command has standard output to itself.
     let console = &if args.command.is_empty() { console.clone() } else { console.on_stderr() };
-    inspect::run(args, &loaded, seed, console, workers)?;
+    inspect::run(args, subject, origin.seed, console, workers)?;
 
-    let planted = loaded.frozen().map_or(&args.planted.names, |frozen| &frozen.planted);
+    if !args.json {
+        console.print(&(run::header(&subject.loaded, origin.seed, &subject.planted) + "\n"))?;
+    }
+    let report = make(args, origin, &nodes, console, workers)?;
+    if !args.json {
+        print_end(args, &report, &plan.draws, console)?;
+    }
+    if let Some(file) = &file {
+        keep(args, origin, file, &report, console)?;
+    }
+    let is_variant = args.reseed_at.is_some() || args.file_system.is_some();
+    let difference = if is_variant { None } else { origin.compare(&report, console) };
+    if args.json {
+        let mut line = run::object(&report, &subject.planted);
+        line["frozen"] = json!(args.keep.as_ref().filter(|_| args.freeze).map(|file| file.display().to_string()));
+        line["drift"] = json!(difference);
+        console.json(&line)?;
+    }
+    let least = if difference.is_some() { Exit::Inconclusive } else { Exit::Passed };
+    Ok(least.max(report.outcome.into()))
+}
+
+/// Makes the run, and prints its trace as it goes.
+fn make(
+    args: &ReplayArgs,
+    origin: &Origin<'_>,
+    nodes: &[String],
+    console: &Console,
+    workers: Workers,
+) -> Result<Report> {
     let reseed = args.reseed();
-    let task = Task {
-        reseed: reseed.map(|reseed| (seed, reseed)),
-        model: args.file_system,
-        ..Task::new(loaded.scenario.clone(), loaded.entry.system, planted.clone())
-    };
+    let task =
+        Task { reseed: reseed.map(|reseed| (origin.seed, reseed)), model: args.file_system, ..origin.subject.task() };
     // For a reseeded task, the seed of a run selects the new draws.
-    let task_seed = reseed.map_or(seed, |reseed| reseed.number);
-    let header = run::header(&loaded, seed, planted) + "\n";
-
-    // A debugger must see a hang or an abort in its own process.
-    let trial = match args.breakpoint() {
-        Some(_) => Trial::Incomplete,
-        None => preflight::try_run(task.clone(), task_seed, workers, args.limits.get())?,
-    };
-    if let Trial::Died(report) = &trial {
-        return report_death(args, report, &header, &plan.draws, planted, console);
-    }
-
-    if !args.json {
-        console.print(&header)?;
-    }
-    // A native run is always repeated. That costs little, and lets any debugger or profiler see it.
-    let is_watched = args.wants_trace() || args.freeze.is_some() || debugger::is_attached();
-    let report = match trial {
-        Trial::Finished(report) if report.has_programs() && !is_watched => *report,
-        _ => run_here(args, &task, seed, &nodes, console)?,
-    };
-    report_end(args, file.as_ref(), &report, &loaded, &task, console)
-}
-
-/// Makes the run in this process, and prints its trace.
-fn run_here(args: &ReplayArgs, task: &Task<'_>, seed: u64, nodes: &[String], console: &Console) -> Result<Report> {
+    let seed = reseed.map_or(origin.seed, |reseed| reseed.number);
     let tracer = trace::Tracer::new(args, nodes, console)?;
-    let options = args.run_options().recorder(tracer.recorder()).freeze(args.freeze.is_some());
-    let report = seedbed::run(task.system, &task.scenario, seed, options);
+    let capture = Capture { freeze: args.freeze, inputs: args.keep.is_some(), ..tracer.capture() };
+    let receiver = tracer.clone();
+    let sink = move |item| receiver.receive(&item);
+    // A breakpoint needs the stack of the run, and a debugger sees only this process.
+    let report = if args.breakpoint().is_some() || debugger::is_attached() {
+        let (result, _) = InProcess::on(Side::Alone, &[task]).stream(Run { scenario: 0, seed }, &capture, sink);
+        result.into_report().map(|report| *report)
+    } else {
+        let batch = Batch::new(workers, args.limits.get(), Arc::new(console.clone())).interruptible()?;
+        batch.observe(&task, seed, &capture, sink)
+    };
     tracer.finish()?;
-    report.map_err(|error| match error {
-        RunError::Scenario(error) => BadScenarios::from(*error).into(),
-        error => anyhow::Error::new(error),
-    })
+    report
 }
 
-/// Writes the file of `--freeze` or `--keep`.
-fn save(args: &ReplayArgs, file: &Destination, report: &Report, task: &Task<'_>, console: &Console) -> Result<()> {
-    let path = text::quoted(&file.path().display().to_string());
-    let (content, next_step) = match &report.frozen {
-        Some(frozen) => (inputs::append(frozen, task.system, report), format!("frozen: cargo dst replay {path}\n")),
-        None if args.keep.is_none() => return Ok(()),
-        None => (
-            kept_run::text(&task.scenario, task.system, &task.planted, report),
-            format!("kept: cargo dst sweep {path}\n"),
-        ),
-    };
-    file.write(content)?;
-    if !args.json {
-        console.print(&next_step)?;
+/// Prints what follows the trace.
+fn print_end(args: &ReplayArgs, report: &Report, draws: &[(String, String)], console: &Console) -> Result<()> {
+    let mut text = if args.wants_trace() { "\n".to_owned() } else { String::new() };
+    if death::is_death(report) {
+        text += &run::death(report);
+    } else {
+        text += &run::ending(report, args.verbose);
+        if args.verbose {
+            text += &run::world(report);
+        }
     }
-    if args.keep.is_some() && report.outcome != Outcome::Pass {
-        let remedy = if task.planted.is_empty() {
+    if args.verbose && !draws.is_empty() {
+        text += &format!("\n{}", run::draws(draws));
+    }
+    console.print(&text)
+}
+
+/// Writes the file of `--keep`.
+fn keep(args: &ReplayArgs, origin: &Origin<'_>, file: &Destination, report: &Report, console: &Console) -> Result<()> {
+    let mut run = origin.saved_run(report);
+    if run.replay.digest.is_none() {
+        console.say("the run was stopped before its end, so it has no digest and is not kept\n");
+        return Ok(());
+    }
+    if args.freeze {
+        let Some(frozen) = run.frozen(report) else {
+            console.say("the run terminates its process, so there is nothing to freeze; omit --freeze\n");
+            return Ok(());
+        };
+        run = frozen;
+    } else {
+        let comment = text::toml_comment(&format!("Kept from {}.", in_project(&report.scenario)));
+        run.scenario = format!("{comment}\n{}", run.scenario.trim_start());
+    }
+    origin.write(file, run, console)?;
+
+    let path = text::quoted(&file.path().display().to_string());
+    if !args.json {
+        let next = if args.freeze { "frozen: cargo dst replay" } else { "kept: cargo dst sweep" };
+        console.print(&format!("{next} {path}\n"))?;
+    }
+    if !args.freeze && report.outcome != Outcome::Pass {
+        let remedy = if origin.subject.planted.is_empty() {
             "fix the cause, or declare the failure with `fails` in [expect]"
         } else {
             "the entry keeps its planted bugs, so remove `planted` from its [replay] table"
         };
         let warning = "warning:".yellow().bold().to_string();
-        console.say(&format!("{warning} the kept run does not pass, so a sweep of {path} will not either; {remedy}\n"));
+        let problem = format!("the kept run does not pass, so with the same code a sweep of {path} will not either");
+        console.say(&format!("{warning} {problem}; {remedy}\n"));
     }
     Ok(())
-}
-
-/// Reports a run that has finished, and saves it to `file`.
-fn report_end(
-    args: &ReplayArgs,
-    file: Option<&Destination>,
-    report: &Report,
-    loaded: &Loaded<'_>,
-    task: &Task<'_>,
-    console: &Console,
-) -> Result<Exit> {
-    if !args.json {
-        let after_trace = if args.wants_trace() { "\n" } else { "" };
-        console.print(&format!("{after_trace}{}", run::ending(report, args.verbose)))?;
-    }
-    if args.verbose {
-        console.print(&run::world(report))?;
-        print_draws(&report.draws, console)?;
-    }
-
-    if let Some(file) = file {
-        save(args, file, report, task, console)?;
-    }
-    let drift = drift::note(args, loaded, report);
-    if args.json {
-        let mut line = run::object(report, &task.planted);
-        line["frozen"] = json!(args.freeze.as_ref().map(|file| file.display().to_string()));
-        line["drift"] = json!(drift);
-        console.json(&line)?;
-    }
-    if let Some(drift) = drift {
-        console.say(&format!("{} {drift}\n", "note:".bold()));
-    }
-    Ok(report.outcome.into())
-}
-
-/// Reports a run that ends its process: the cause, and the trace up to that point.
-fn report_death(
-    args: &ReplayArgs,
-    report: &Report,
-    header: &str,
-    draws: &[(String, String)],
-    planted: &[String],
-    console: &Console,
-) -> Result<Exit> {
-    if args.freeze.is_some() {
-        console.say("the run terminates its process, so there is nothing to freeze\n");
-    }
-    if args.keep.is_some() {
-        console.say("the run terminates its process, so it has no digest and is not kept\n");
-    }
-    if args.wants_trace() {
-        preflight::show_trace(args.limits.get(), console)?;
-    } else if !args.json {
-        console.print(header)?;
-    }
-    if args.json {
-        console.json(&run::object(report, planted))?;
-    } else {
-        console.print(&run::death(report))?;
-    }
-    if args.verbose {
-        print_draws(draws, console)?;
-    }
-    Ok(report.outcome.into())
-}
-
-fn print_draws(draws: &[(String, String)], console: &Console) -> Result<()> {
-    if draws.is_empty() { Ok(()) } else { console.print(&format!("\n{}", run::draws(draws))) }
-}
-
-/// The seed of the run. An ordinary scenario needs one as an argument, whereas a frozen run has its own and takes none.
-fn seed(args: &ReplayArgs, loaded: &Loaded<'_>) -> Result<u64> {
-    let path = text::quoted(loaded.scenario.path());
-    match (args.seed, loaded.frozen()) {
-        (Some(seed), None) => Ok(seed),
-        (None, Some(frozen)) => Ok(frozen.seed),
-        (Some(_), Some(frozen)) => Err(BadInput::error(
-            format!("`{path}` is a frozen run of seed {}, so it takes no seed", frozen.seed),
-            format!("omit the seed: cargo dst replay {path}; or use the original scenario"),
-        )),
-        (None, None) => Err(BadInput::error(
-            format!("expected a seed after the scenario `{path}`, found none"),
-            format!("for example: cargo dst replay {path} 17; to find a failing seed: cargo dst sweep {path}"),
-        )),
-    }
-}
-
-fn check_planted(args: &ReplayArgs, loaded: &Loaded<'_>) -> Result<()> {
-    if loaded.frozen().is_some() && !args.planted.names.is_empty() {
-        let help = "the file's `planted` key lists the enabled bugs; to enable others, freeze a new run";
-        return Err(BadInput::error("a frozen run takes no --planted", help));
-    }
-    loaded.entry.check_planted(&args.planted.names)
 }

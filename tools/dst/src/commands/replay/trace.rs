@@ -3,13 +3,14 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anyhow::Result;
-use seedbed::trace::{Kind, Record, Recorder};
+use seedbed::trace::{Kind, Record};
 use serde_json::json;
 
 use super::ReplayArgs;
 use super::breakpoint::Breakpoint;
 use crate::commands::console::Console;
 use crate::exec::recording::is_shown;
+use crate::exec::worker::capture::{Capture, Item};
 use crate::report::run::trace_line;
 
 /// Receives the records of a replay: prints the requested ones, and passes all to the breakpoint.
@@ -42,15 +43,9 @@ impl Tracer {
         }))
     }
 
-    /// The recorder for the run, unless no record is needed.
-    pub(crate) fn recorder(self: &Arc<Tracer>) -> Option<Recorder> {
-        let is_needed = |kind: &Kind| self.breakpoint.is_some() || self.prints(*kind);
-        if !Kind::ALL.iter().any(is_needed) {
-            return None;
-        }
-        let tracer = self.clone();
-        let recorder = Recorder::new(Box::new(move |record| tracer.receive(&record)));
-        Some(recorder.only(Kind::ALL.into_iter().filter(is_needed)))
+    /// The records that are needed.
+    pub(crate) fn capture(&self) -> Capture {
+        Capture::of_kinds(Kind::ALL.into_iter().filter(|kind| self.breakpoint.is_some() || self.prints(*kind)))
     }
 
     fn prints(&self, kind: Kind) -> bool {
@@ -62,7 +57,8 @@ impl Tracer {
     }
 
     /// Prints each line at once, so that an abort loses none.
-    fn receive(&self, record: &Record) {
+    pub(crate) fn receive(&self, item: &Item) {
+        let Item::Record(record) = item else { return };
         let Tracer { args, console, .. } = self;
         let is_wanted = self.prints(record.kind)
             && args.until.is_none_or(|until| u128::from(record.at_ns) <= until.as_nanos())

@@ -62,7 +62,8 @@ pub(crate) struct SweepArgs {
     pub verify: bool,
     #[command(flatten)]
     coverage: CoverageFlag,
-    /// Enforce every minimum in `[expect.sweep]`, even if the sweep has few runs
+    /// Enforce every minimum in `[expect.sweep]`, even if the sweep has few runs, and the digests of native corpus
+    /// entries
     #[arg(long, conflicts_with = "shard")]
     pub strict: bool,
     #[command(flatten)]

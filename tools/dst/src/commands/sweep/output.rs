@@ -117,7 +117,7 @@ fn failure_line(report: &Report) -> serde_json::Value {
         "verdict": report.outcome,
         "at_ns": failure.filter(|_| !death::is_death(report)).map(|failure| failure.at_ns),
         "explanation": failure.map(|failure| &failure.explanation),
-        "facts": failure.map(|failure| &failure.facts),
+        "mentions": failure.map(|failure| &failure.mentions),
         "also": also,
         "digest": report.digest,
         "events": report.events,

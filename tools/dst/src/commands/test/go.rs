@@ -26,7 +26,7 @@ const REFUSED: [(&[&str], &str); 4] = [
     (&["msan", "asan"], "of the sanitizers, only `-race` is supported; run the others with `go test`"),
     (&["bench", "cpuprofile", "memprofile"], "computation takes no virtual time; use `go test` for measurements"),
     (&["cover", "fuzz"], "each run discards the files that it writes; use `go test` for this"),
-    (&["json"], "use `--junit FILE` for a report that programs can read"),
+    (&["json"], "use `--json`, which has another format, or `--junit FILE`"),
 ];
 
 /// The flags that were given for `go test`.

@@ -24,8 +24,9 @@ use crate::catalog::registry::Registry;
 use crate::commands::console::Console;
 use crate::commands::flags::{self, Parallel};
 use crate::commands::sweep::BundleFlags;
+use crate::exec::pool::shard::Shard;
 use crate::exec::worker::Workers;
-use crate::report::test::{self as report, LibtestStyle};
+use crate::report::test::{self as report, JsonStyle, LibtestStyle};
 use crate::sweep::test::command::TestCommand;
 use crate::sweep::test::suite::Settings;
 use crate::sweep::test::trial::Trial;
@@ -72,6 +73,12 @@ pub(crate) struct TestArgs {
     /// Continue with the remaining targets after a target fails
     #[arg(long)]
     no_fail_fast: bool,
+    /// Run only the I-th of N shards: its part of --seeds, or without that flag every N-th test
+    #[arg(long, value_name = "slice:I/N")]
+    shard: Option<Shard>,
+    /// Print JSON, one object per line; the last object is the summary
+    #[arg(long)]
+    json: bool,
     /// Write a JUnit report to FILE
     #[arg(long, value_name = "FILE")]
     junit: Option<PathBuf>,
@@ -119,12 +126,32 @@ impl TestArgs {
             selector: self.selectors.first().map(String::as_str),
             trailing: self.trailing.first().map(String::as_str),
         };
-        let plan = match choice::choose(given, directory)? {
+        let mut plan = match choice::choose(given, directory)? {
             Kind::Cargo => self.cargo.plan(self.selectors.iter().chain(&self.trailing), self.virtual_timeout)?,
             Kind::Go => self.go.plan(&self.selectors, self.virtual_timeout),
             Kind::Command => self.plan_command()?,
         };
-        Ok(if self.no_fail_fast { Plan { stop: Stop::Never, ..plan } } else { plan })
+        if self.no_fail_fast {
+            plan.stop = Stop::Never;
+        }
+        if self.json {
+            plan.style = Box::new(JsonStyle);
+        }
+        Ok(plan)
+    }
+
+    /// The part of `--seeds` that this shard runs. It is one range, since adjacent seeds may share their start.
+    fn seeds_of_shard(&self) -> Result<Option<Range<u64>>> {
+        let Some((seeds, shard)) = self.seeds.clone().zip(self.shard) else { return Ok(self.seeds.clone()) };
+        let count = seeds.end - seeds.start;
+        if count < shard.of {
+            return Err(BadInput::error(
+                format!("expected at least {} seeds, one for each shard, found {count}", shard.of),
+                "raise --seeds",
+            ));
+        }
+        let bound = |index: u64| seeds.start + (u128::from(count) * u128::from(index) / u128::from(shard.of)) as u64;
+        Ok(Some(bound(shard.index - 1)..bound(shard.index)))
     }
 
     fn plan_command(&self) -> Result<Plan> {
@@ -177,11 +204,11 @@ pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, w
     let directory = std::env::current_dir()?;
     let plan = &args.plan(&directory)?;
     let junit = args.junit.as_deref().map(|file| Destination::check(file, output::Kind::Junit)).transpose()?;
-    let batch = &args.runs.batch(workers, console);
+    let batch = &args.runs.batch(workers, console).interruptible()?;
     let trial = &Trial {
         registry,
         batch,
-        seeds: args.seeds.clone(),
+        seeds: args.seeds_of_shard()?,
         deadline: None,
         wants_output: plan.shows_output,
         is_strict: args.strict,
@@ -194,7 +221,8 @@ pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, w
     let exit = args.settings(directory, plan.time_limit, programs).and_then(|settings| {
         provide_variables(settings.secret_env.clone());
         let (is_together, lasts, bundles) = (args.together, args.lasts, args.bundles.create()?);
-        Execution { plan, settings: &settings, trial, console, is_together, lasts, bundles }.run(&mut all)
+        let shard = args.shard.filter(|_| args.seeds.is_none());
+        Execution { plan, settings: &settings, shard, trial, console, is_together, lasts, bundles }.run(&mut all)
     });
     if let Some(junit) = junit {
         junit.write(report::junit(&all, exit.as_ref().err())?)?;

@@ -1,21 +1,23 @@
 //! What `dst test` does once its flags are understood. From here on it is the same for all frameworks.
 
 use std::cell::RefCell;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use seedbed::Outcome;
+use owo_colors::OwoColorize;
+use seedbed::{Outcome, Report};
 
 use crate::base::exit::{BadInput, Exit};
-use crate::base::text::count;
+use crate::base::text::{self, count};
 use crate::commands::console::Console;
 use crate::commands::progress::{Indicator, MAX_LOG_INTERVAL};
+use crate::exec::pool::shard::Shard;
 use crate::report::sweep::bundles::Bundles;
 use crate::report::test::{self as report, Counts, Results, Style};
 use crate::sweep::engine::listener::Gauge;
 use crate::sweep::test::suite::{Case, Framework, LeftOut, ListedTest, Settings, Suite};
-use crate::sweep::test::trial::{TestStatus, Trial, Tried};
+use crate::sweep::test::trial::{TestStatus, Trial, Tried, certain_failure};
 use crate::sweep::totals;
 
 /// The virtual time that a run may take, unless its framework has a default of its own.
@@ -52,6 +54,8 @@ pub(super) struct Execution<'a> {
     pub settings: &'a Settings,
     pub trial: &'a Trial<'a>,
     pub console: &'a Console,
+    /// The part of the tests that is run, if not all are.
+    pub shard: Option<Shard>,
     /// Whether the tests of a suite share one process.
     pub is_together: bool,
     /// The real time that all tests share, without their builds.
@@ -67,6 +71,10 @@ struct Progress<'a> {
     /// The number of cases that have their status, and of all.
     finished: usize,
     cases: usize,
+    /// The test whose seeds are being run.
+    current: String,
+    /// The failures that have been announced, by test and identity.
+    found: BTreeSet<(String, String)>,
 }
 
 impl Progress<'_> {
@@ -82,7 +90,11 @@ impl Execution<'_> {
     /// error.
     pub(super) fn run(&self, all: &mut Vec<Results>) -> Result<Exit> {
         let Execution { plan, console, .. } = self;
-        let suites = plan.framework.suites(self.settings)?;
+        let stop = &self.trial.batch.stop;
+        let mut suites = plan.framework.suites(self.settings)?;
+        if let Some(shard) = self.shard {
+            self.keep_shard(&mut suites, shard)?;
+        }
         if plan.only_lists {
             for suite in &suites {
                 console.print_verbatim(&plan.style.list(suite))?;
@@ -95,19 +107,26 @@ impl Execution<'_> {
             // Each test has the same share of the time. What a suite does not use goes to the later ones.
             let tests_left: usize = suites[index..].iter().map(|suite| suite.tests.len()).sum();
             let share = time_left.map(|left| left.mul_f64(suite.tests.len() as f64 / tests_left.max(1) as f64));
-            let results = self.run_suite(suite, share)?;
+            let results = match self.run_suite(suite, share) {
+                // The signal has also ended the compiler.
+                Err(_) if stop.is_interrupted() => break,
+                results => results?,
+            };
             time_left = time_left.map(|left| left.saturating_sub(results.took()));
             let has_failed = Counts::of(&results.tests).failed > 0;
             all.push(results);
-            if has_failed && plan.stop != Stop::Never {
+            if stop.is_interrupted() || (has_failed && plan.stop != Stop::Never) {
                 break;
             }
         }
 
         let left = suites.len() - all.len();
         if left > 0 {
-            let help =
-                if plan.stop == Stop::AfterSuite { "; use --no-fail-fast to continue after a failure" } else { "" };
+            let help = if plan.stop == Stop::AfterSuite && !stop.is_interrupted() {
+                "; use --no-fail-fast to continue after a failure"
+            } else {
+                ""
+            };
             console.say(&format!("note: {} did not run{help}\n", count(left as u64, "target")));
         }
         let has_warnings = all.iter().flat_map(|results| &results.tests).any(|test| !test.warnings.is_empty());
@@ -119,14 +138,50 @@ impl Execution<'_> {
             console.say("note: doctests were not run; `cargo test --doc` runs them\n");
         }
 
-        match Counts::of(all.iter().flat_map(|results| &results.tests)) {
-            Counts { passed: 0, failed: 0, unknown: 0, ignored, skipped } => {
-                let title = format!("expected a test to run, found none: {ignored} ignored, {skipped} skipped");
-                Err(BadInput::error(title, plan.help_if_none))
-            }
-            Counts { failed: 0, unknown: 0, .. } => Ok(Exit::Passed),
-            Counts { failed: 0, .. } => Ok(Exit::Inconclusive),
-            _ => Ok(Exit::BugFound),
+        let counts = Counts::of(all.iter().flat_map(|results| &results.tests));
+        if stop.is_interrupted() {
+            console.say("interrupted: the results are partial\n");
+        } else if let Counts { passed: 0, failed: 0, unknown: 0, ignored, skipped } = counts {
+            let title = format!("expected a test to run, found none: {ignored} ignored, {skipped} skipped");
+            return Err(BadInput::error(title, plan.help_if_none));
+        }
+        let verdict = counts.verdict(stop.is_interrupted());
+        console.print_verbatim(&plan.style.conclusion(&counts, verdict))?;
+        Ok(verdict.exit())
+    }
+
+    /// Leaves each N-th of the tests that would be run. Tests that run together count as one.
+    fn keep_shard(&self, suites: &mut [Suite], shard: Shard) -> Result<()> {
+        let mut cases = 0;
+        for suite in suites {
+            let listed = suite.tests.len();
+            let earlier = cases;
+            suite.tests.retain(|test| {
+                if test.left_out.is_some() {
+                    return true;
+                }
+                cases = if self.is_together { earlier + 1 } else { cases + 1 };
+                cases % shard.of == shard.index % shard.of
+            });
+            suite.filtered_out += listed - suite.tests.len();
+        }
+        if cases < shard.of {
+            let title = format!("expected at least {} tests, one for each shard, found {cases}", shard.of);
+            return Err(BadInput::error(title, "use fewer shards, or add --seeds to divide the seeds instead"));
+        }
+        Ok(())
+    }
+
+    /// Counts a run, and announces its failure if that is new.
+    fn on_run(&self, progress: &mut Progress<'_>, report: &Report) {
+        progress.add_run(report.outcome);
+        let Progress { current: test, found, .. } = progress;
+        let Some(failure) = certain_failure(report) else { return };
+        if found.insert((test.clone(), failure.identity.clone())) {
+            let signature = text::signature(&failure.signature);
+            self.console.say(&format!("{} {signature} in {test} with seed {}\n", "found".red().bold(), report.seed));
+            // If the output is broken, the line of the test reports that.
+            _ = self.console.print_verbatim(&self.plan.style.found(test, report));
         }
     }
 
@@ -163,20 +218,33 @@ impl Execution<'_> {
         let Execution { plan, console, .. } = *self;
         let began = Instant::now();
         let indicator = Indicator::new(console, cases.len() as u64, MAX_LOG_INTERVAL);
-        let progress =
-            RefCell::new(Progress { indicator, began, runs: Default::default(), finished: 0, cases: cases.len() });
+        let progress = RefCell::new(Progress {
+            indicator,
+            began,
+            runs: Default::default(),
+            finished: 0,
+            cases: cases.len(),
+            current: String::new(),
+            found: BTreeSet::new(),
+        });
         let trial = Trial {
             seeds: self.trial.seeds.clone(),
             deadline: lasts.map(|lasts| began + lasts),
             cases: cases.len(),
-            on_run: &|outcome| progress.borrow_mut().add_run(outcome),
+            on_run: &|report| self.on_run(&mut progress.borrow_mut(), report),
             ..*self.trial
         };
 
-        let mut searches = cases.iter().map(|case| trial.begin(*case)).collect::<Result<VecDeque<_>>>()?;
+        let mut searches = VecDeque::new();
+        for case in cases {
+            progress.borrow_mut().current = case.name();
+            searches.push_back(trial.begin(*case)?);
+        }
         let stops_at_failure = plan.stop == Stop::AfterTest;
         while let Some(mut search) = searches.pop_front() {
-            if trial.advance(&mut search)? && !(stops_at_failure && search.has_failed()) {
+            progress.borrow_mut().current = search.name();
+            let wants_more = trial.advance(&mut search)? && !trial.batch.stop.is_interrupted();
+            if wants_more && !(stops_at_failure && search.has_failed()) {
                 searches.push_back(search);
                 continue;
             }

@@ -20,9 +20,9 @@ use crate::base::text::{self, count};
 use crate::report::trends::words;
 use crate::sweep::failure::Failure;
 use crate::sweep::planted::Search;
-use crate::sweep::summary::{ScenarioRow, Summary, Unmet};
+use crate::sweep::summary::{ScenarioRow, Summary};
 use crate::sweep::totals::RunError;
-use crate::sweep::verdict::{SweepVerdict, findings};
+use crate::sweep::verdict::{SweepVerdict, counted};
 
 /// The suite of the cases that are not scenarios.
 const OWN_SUITE: &str = "dst";
@@ -128,7 +128,7 @@ fn scenario_case(row: &ScenarioRow, summary: &Summary) -> TestCase {
         out += &format!("\n{}: {}", vacuous.share_of(row.counts.runs), vacuous.replay);
     }
     for unmet in summary.not_yet.iter().filter(|unmet| unmet.scenario == row.path) {
-        out += &format!("\n{}", unmet.explanation);
+        out += &format!("\n{}", unmet.shortfall.explanation);
     }
     let files = failures.iter().take(MAX_FAILURES).flat_map(|failure| attachments(failure));
     let links: String = files.map(|file| format!("\n{ATTACHMENT}{}]]", clean(&file))).collect();
@@ -138,15 +138,16 @@ fn scenario_case(row: &ScenarioRow, summary: &Summary) -> TestCase {
 }
 
 /// The status of a scenario's test case. The most serious problem determines it, and the description lists all errors,
-/// unmet expectations and failures. Mostly vacuous runs or a drift are described only if there is none of those.
+/// findings and failures.
 fn scenario_status(row: &ScenarioRow, failures: &[&Failure], summary: &Summary) -> TestCaseStatus {
-    let unmet: Vec<&Unmet> = summary.unmet.iter().filter(|unmet| unmet.scenario == row.path).collect();
+    let mut findings = summary.findings();
+    findings.retain(|finding| finding.scenario == row.path);
     let invalid = summary.bad_scenario.as_ref().filter(|invalid| invalid.scenario == row.path);
     let shown = &failures[..failures.len().min(MAX_FAILURES)];
 
     let errors = summary.harness.iter().map(|harness| &harness.error).filter(|error| error.scenario == row.path);
     let mut texts: Vec<String> = invalid.into_iter().chain(errors).map(run_error).collect();
-    texts.extend(unmet.iter().map(|unmet| format!("{}\n  {}\n", unmet.explanation, unmet.replay)));
+    texts.extend(findings.iter().map(|finding| format!("{}\n  {}\n", finding.explanation, finding.command)));
     texts.extend(shown.iter().map(|failure| describe_bug(failure, row, summary)));
     if failures.len() > shown.len() {
         texts.push(format!("and {} more\n", failures.len() - shown.len()));
@@ -154,8 +155,7 @@ fn scenario_status(row: &ScenarioRow, failures: &[&Failure], summary: &Summary) 
     let texts = texts.join("\n");
 
     let signatures = shown.iter().map(|failure| text::signature(failure.name_among(&summary.failures)));
-    let signatures: Vec<String> =
-        signatures.chain(unmet.iter().map(|unmet| format!("expect:{}", unmet.name))).collect();
+    let signatures: Vec<String> = signatures.chain(findings.iter().map(|finding| finding.name.clone())).collect();
 
     if let Some(invalid) = invalid {
         let message = format!("the scenario is invalid with seed {}, and the sweep ended there", invalid.seed);
@@ -166,23 +166,16 @@ fn scenario_status(row: &ScenarioRow, failures: &[&Failure], summary: &Summary) 
     } else if let Some(first) = signatures.first() {
         let message = match signatures.len() {
             1 => first.clone(),
-            _ => format!("{}: {}", findings(failures.iter().copied(), unmet.len()), signatures.join(", ")),
+            _ => format!("{}: {}", counted(failures.iter().copied(), findings.len()), signatures.join(", ")),
         };
         let is_inconclusive = failures.iter().all(|failure| failure.kind.is_inconclusive())
-            && unmet.iter().all(|unmet| unmet.is_inconclusive);
+            && findings.iter().all(|finding| finding.verdict.exit() == Exit::Inconclusive);
         non_success(
             if is_inconclusive { NonSuccessKind::Error } else { NonSuccessKind::Failure },
             first,
             &message,
             &texts,
         )
-    } else if row.is_mostly_vacuous
-        && let Some(vacuous) = &row.vacuous
-    {
-        let text = format!("seed {}: {}\n  {}\n", vacuous.seed, vacuous.explanation, vacuous.replay);
-        non_success(NonSuccessKind::Error, &vacuous.signature, &vacuous.share_of(row.counts.runs), &text)
-    } else if let Some(drift) = summary.drifted.iter().find(|drift| drift.scenario == row.path) {
-        non_success(NonSuccessKind::Failure, "drifted", &drift.explanation(), &drift.refresh_line())
     } else if row.counts.runs == 0 {
         let mut status = TestCaseStatus::skipped();
         status.set_message("this scenario was not run");

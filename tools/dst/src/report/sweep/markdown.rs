@@ -10,13 +10,13 @@ use crate::report::file_systems;
 use crate::report::markup::{Page, block, code};
 use crate::report::metrics::COLUMNS;
 use crate::report::trends::words;
-use crate::sweep::drift::Drift;
+use crate::sweep::drift::FurtherSeeds;
 use crate::sweep::failure::Failure;
 use crate::sweep::planted::Search;
-use crate::sweep::summary::{ScenarioRow, Secondary, Summary, Unmet};
+use crate::sweep::summary::{ScenarioRow, Secondary, Summary};
 use crate::sweep::totals::RunError;
 use crate::sweep::trends::Context;
-use crate::sweep::verdict::{SweepVerdict, findings};
+use crate::sweep::verdict::{SweepVerdict, counted};
 
 /// How many lines of an explanation are shown; the bundle has all.
 const MAX_LINES: usize = 40;
@@ -86,17 +86,15 @@ impl Page {
     /// The bugs, and all else that fails a sweep.
     fn failures(&mut self, summary: &Summary) {
         self.section(
-            &findings(&summary.failures, 0),
+            &counted(&summary.failures, 0),
             "",
             summary.failures.iter().map(|failure| describe_bug(failure, summary)),
         );
 
-        let unmet = |unmet: &Unmet| [&unmet.scenario, &unmet.explanation, &unmet.replay].map(|cell| code(cell));
-        let head = ["scenario", "expectation", "sweep"];
-        self.table("Unmet expectations of the sweep", head, summary.unmet.iter().map(unmet));
-
-        let drift = |drift: &Drift| [code(&drift.scenario), code(&drift.explanation()), code(&drift.refresh_line())];
-        self.table("Corpus entries that have drifted", ["run", "digest", "refresh"], summary.drifted.iter().map(drift));
+        for all in summary.findings().chunk_by(|one, next| one.topic == next.topic) {
+            let rows = all.iter().map(|it| [code(it.scenario), code(&it.explanation), code(&it.command)]);
+            self.table(&all[0].topic.heading(all.len()), ["scenario", "finding", "command"], rows);
+        }
 
         self.vacuous(summary);
         if let Some(trends) = &summary.trends {
@@ -113,10 +111,13 @@ impl Page {
         let declared = judged.filter_map(|row| Some([code(&row.path), code(&row.declared()?)]));
         self.table("Counted as passed", ["scenario", "runs"], declared);
 
+        let changed = summary.drifted.iter().filter(|drift| drift.further_seeds == FurtherSeeds::Passed);
+        let changed = changed.map(|drift| [code(&drift.scenario), code(&drift.explanation())]);
+        self.table("Corpus entries whose runs have changed", ["entry", "note"], changed);
         let warnings = summary.warnings.iter().map(|warning| [code(&warning.system), code(&warning.text)]);
         self.table("Warnings", ["system", "warning"], warnings);
 
-        let not_yet = summary.not_yet.iter().map(|unmet| [code(&unmet.scenario), code(&unmet.explanation)]);
+        let not_yet = summary.not_yet.iter().map(|unmet| [code(&unmet.scenario), code(&unmet.shortfall.explanation)]);
         self.table("Expectations that this sweep does not enforce", ["scenario", "expectation"], not_yet);
     }
 
@@ -130,16 +131,16 @@ impl Page {
     }
 
     fn vacuous(&mut self, summary: &Summary) {
-        for (is_most, title) in
-            [(true, "Most runs tested nothing"), (false, "Some runs tested nothing, and do not count")]
-        {
-            let rows = summary.scenarios.iter().filter(|row| row.is_mostly_vacuous == is_most).filter_map(|row| {
-                let vacuous = row.vacuous.as_ref()?;
-                let runs = format!("{} of {}", vacuous.runs, row.counts.runs);
-                Some([code(&row.path), runs, code(&vacuous.explanation), code(&vacuous.replay)])
-            });
-            self.table(title, ["scenario", "runs", "the first of them", "replay"], rows);
-        }
+        let rows = summary.scenarios.iter().filter(|row| !row.is_mostly_vacuous).filter_map(|row| {
+            let vacuous = row.vacuous.as_ref()?;
+            let runs = format!("{} of {}", vacuous.runs, row.counts.runs);
+            Some([code(&row.path), runs, code(&vacuous.explanation), code(&vacuous.replay)])
+        });
+        self.table(
+            "Some runs tested nothing, and do not count",
+            ["scenario", "runs", "the first of them", "replay"],
+            rows,
+        );
     }
 
     fn add_searches(&mut self, title: &str, searches: &[Search]) {

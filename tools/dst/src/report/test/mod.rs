@@ -1,28 +1,30 @@
-//! The results of `dst test`: in the style of `cargo test` or `go test`, and as a JUnit report.
+//! The results of `dst test`: in the style of `cargo test` or `go test`, as JSON, and as a JUnit report.
 
 mod go;
+mod json;
 mod libtest;
 
 use std::time::Duration;
 
 use anyhow::{Result, bail};
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus};
-use seedbed::system::Excuses;
+use seedbed::Report;
+use serde::Serialize;
 use toolchains::test::is_test_leak;
 
 use crate::base::exit::BadScenarios;
 use crate::base::text::{self, count};
 use crate::catalog::scenarios;
 use crate::exec::subject::Subject;
-use crate::report::checked;
 use crate::report::sweep::bundles::Bundles;
 use crate::report::sweep::junit;
 use crate::sweep::failure::Failure;
 use crate::sweep::test::blame::Failed;
 use crate::sweep::test::suite::Suite;
 use crate::sweep::test::trial::{TestStatus, Trial, Tried, declined};
-use crate::sweep::totals::add_excuses;
+use crate::sweep::verdict::SweepVerdict;
 pub(crate) use go::GoStyle;
+pub(crate) use json::JsonStyle;
 pub(crate) use libtest::LibtestStyle;
 
 /// Why a test with [`TestStatus::NoHarness`] is skipped.
@@ -39,6 +41,16 @@ pub(crate) trait Style {
     fn line(&self, test: &Tried) -> String;
     /// What follows the tests of a suite.
     fn summary(&self, results: &Results) -> String;
+
+    /// What is printed for the first run of a test that has a failure, beside a line on standard error.
+    fn found(&self, _test: &str, _report: &Report) -> String {
+        String::new()
+    }
+
+    /// What follows all suites.
+    fn conclusion(&self, _counts: &Counts, _verdict: SweepVerdict) -> String {
+        String::new()
+    }
 }
 
 /// The tests of one target that the filters have selected.
@@ -49,7 +61,7 @@ pub(crate) struct Results {
 }
 
 /// The number of tests with each status.
-#[derive(Default)]
+#[derive(Default, Serialize)]
 pub(crate) struct Counts {
     pub passed: usize,
     pub failed: usize,
@@ -72,6 +84,19 @@ impl Counts {
             }
         }
         counts
+    }
+
+    /// The verdict, in the order of precedence of a sweep.
+    pub(crate) fn verdict(&self, is_interrupted: bool) -> SweepVerdict {
+        if self.failed > 0 {
+            SweepVerdict::Bug
+        } else if is_interrupted {
+            SweepVerdict::Incomplete
+        } else if self.unknown > 0 {
+            SweepVerdict::Unknown
+        } else {
+            SweepVerdict::Pass
+        }
     }
 }
 
@@ -120,10 +145,11 @@ fn describe(test: &Tried, failed: &Failed) -> String {
     }
 
     let explanation = failure.explanation.trim_start_matches("test-0: ");
+    let retest = format!("to test a fix:\n  {}\n", text::with_subcommand(replay, "retest"));
     let verb = if is_test_leak(&failure.kind) { "leaked" } else { "failed" };
     let bundle = failed.bundle.as_ref().map_or(String::new(), |bundle| format!("its bundle is {bundle}\n"));
     format!(
-        "seed {}: {explanation}\n\n{notes}{} {verb}; to repeat this one:\n  {replay}\n{bundle}",
+        "seed {}: {explanation}\n\n{notes}{} {verb}; to repeat this one:\n  {replay}\n{retest}{bundle}",
         report.seed,
         share(test, failed.count)
     )
@@ -166,11 +192,15 @@ pub(crate) fn write_bundles(bundles: &Bundles, target: &str, test: &mut Tried, t
     let bugs = if let TestStatus::Failed { bugs, .. } = &mut test.status { &mut bugs[..] } else { &mut [] };
     for bug in bugs.iter_mut().chain(&mut test.warnings) {
         let system = format!("test, {} of {target}", test.name);
-        let mut failure = Failure::of_run(system, &bug.report, &bug.failure, bug.replay.clone());
+        let mut failure =
+            Failure::of_run(system, &bug.report, &bug.failure, bug.replay.clone(), bug.saved.replay.clone());
         let loaded = scenarios::load_one(&bug.scenario, trial.registry).map_err(BadScenarios::from)?;
-        if let Some(error) =
-            bundles.write_one(&mut failure, &Subject { loaded, planted: Vec::new() }, trial.batch, true)?
-        {
+        if let Some(error) = bundles.write_one(
+            &mut failure,
+            &Subject { loaded, planted: Vec::new() },
+            &trial.batch.renewed(),
+            !trial.batch.stop.is_interrupted(),
+        )? {
             bail!(error);
         }
         bug.bundle = failure.bundle;
@@ -190,14 +220,12 @@ impl Results {
         self.tests.iter().map(|test| test.took).sum()
     }
 
-    /// How much was simulated, and what was excused.
+    /// How much was simulated.
     fn effort(&self) -> String {
         let runs = count(self.tests.iter().map(|test| test.runs as u64).sum(), "run");
         let simulated = text::short(self.tests.iter().fold(0, |sum, test| test.virtual_ns.saturating_add(sum)));
-        let mut excuses = Excuses::new();
-        add_excuses(&mut excuses, self.tests.iter().flat_map(|test| test.excuses.clone()));
-        let excuses = checked::excuses(&excuses).map_or(String::new(), |excuses| format!("; {excuses}"));
-        format!("{runs}, {simulated} of virtual time{excuses}")
+
+        format!("{runs}, {simulated} of virtual time")
     }
 }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
 use super::checkpoint::Checkpoints;
 use super::listener::{Listener, Novelty};
@@ -31,6 +31,7 @@ use crate::exec::worker::runners::Runners;
 use crate::exec::worker::task::Task;
 use crate::exec::worker::{Run, RunResult, Side};
 use crate::sweep::definition::Definition;
+use crate::sweep::drift::FurtherSeeds;
 use crate::sweep::results::SweepDirectory;
 use crate::sweep::results::missed::Missed;
 use crate::sweep::results::shards::State;
@@ -162,7 +163,8 @@ impl Local<'_> {
         } else {
             Ok(())
         };
-        confirm::confirm(&mut tally, &runners, &stop.renewed());
+        confirm::confirm(&mut tally, &runners, &stop.renewed(), &*batch.observer);
+        let searched = self.search_drifted(&mut tally.totals);
 
         // What follows only adds to the verdict, and is not part of the cost of the sweep.
         meter.stop();
@@ -175,7 +177,9 @@ impl Local<'_> {
         // A signal may have disturbed the confirmation of the bugs, so the next attempt repeats that step. Without bugs
         // or a next attempt, a signal that came after the last run has interrupted nothing.
         let is_unconfirmed = self.directory.is_some() && !tally.totals.bugs.by_identity.is_empty();
-        let is_interrupted = stop.is_interrupted() && (tally.totals.made() < plan.total() || is_unconfirmed);
+        let is_unsearched = tally.totals.drifted.values().any(|drift| drift.further_seeds == FurtherSeeds::NotRun);
+        let is_interrupted =
+            stop.is_interrupted() && (is_unsearched || tally.totals.made() < plan.total() || is_unconfirmed);
         let saved = if !may_save || is_interrupted {
             saved_before_confirming
         } else if written.is_ok() {
@@ -183,7 +187,7 @@ impl Local<'_> {
         } else {
             checkpoints.save_partial(&tally.totals)
         };
-        let errors = [written, saved, rerun].into_iter().filter_map(Result::err).collect();
+        let errors = [written, saved, searched, rerun].into_iter().filter_map(Result::err).collect();
         Ok(Attempt { totals: checkpoints.current(&tally.totals), is_interrupted, errors })
     }
 
@@ -200,6 +204,17 @@ impl Local<'_> {
             let lane = || SamplingLane::new(Lane::on(first, runners, stop), second(), &sample, plan);
             pool::in_order(*jobs, lane, schedule, stop, collector);
         }
+    }
+
+    /// Gives further seeds to the corpus entries whose runs have changed.
+    fn search_drifted(&self, totals: &mut Totals) -> Result<()> {
+        for (scenario, drift) in &mut totals.drifted {
+            if drift.further_seeds == FurtherSeeds::NotRun && !self.batch.stop.is_interrupted() {
+                let searched = drift.search(&self.subjects[*scenario], self.registry, self.batch);
+                searched.with_context(|| format!("cannot run further seeds for `{}`", drift.scenario))?;
+            }
+        }
+        Ok(())
     }
 
     /// Asks for a file that the snapshot lacks, and returns the error with which the shard stops.

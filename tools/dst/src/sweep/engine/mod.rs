@@ -27,8 +27,8 @@ use anyhow::Result;
 
 use crate::base::exit::BadInput;
 use crate::base::observer::Observer;
-use crate::catalog::kept_run;
 use crate::catalog::registry::Registry;
+use crate::catalog::saved;
 use crate::catalog::snapshot::Snapshot;
 use crate::exec::batch::Batch;
 use crate::exec::pool::shard::Shard;
@@ -152,13 +152,13 @@ impl<'a> Sweep<'a> {
 
 /// Checks that there are corpus entries, and that their new digests can be recorded.
 fn check_refresh(subjects: &[Subject<'_>]) -> Result<()> {
-    let mut entries = subjects.iter().filter(|subject| subject.loaded.kept_run().is_some()).peekable();
+    let mut entries = subjects.iter().filter(|subject| subject.loaded.saved_run().is_some()).peekable();
     if entries.peek().is_none() {
         let help = "specify files that `cargo dst replay --keep` wrote, or their directory";
         return Err(BadInput::error("--refresh expected a corpus entry among the scenarios, found none", help));
     }
     for entry in entries {
-        kept_run::destination(Path::new(entry.loaded.scenario.path()))?;
+        saved::file::destination(Path::new(entry.loaded.scenario.path()))?;
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use seedbed::Report;
 use seedbed::host::Executables;
 use seedbed::host::image::{image_named, root_of_image};
@@ -17,8 +17,9 @@ use crate::catalog::snapshot::Snapshot;
 use crate::exec::batch::Batch;
 use crate::exec::pool::shard::Shard;
 use crate::exec::subject::Subject;
-use crate::exec::worker::Run;
+use crate::exec::worker::capture::Capture;
 use crate::exec::worker::task::Task;
+use crate::exec::worker::{self, Run, Runner, death};
 use crate::sweep::results::SweepDirectory;
 use crate::sweep::summary::Summary;
 
@@ -77,7 +78,7 @@ impl Programs<'_> {
 
         // Switch this process to the copies for the check, and back again even if the check fails.
         let originals = Executables::provided();
-        snapshot.into_executables()?.provide();
+        snapshot.provide();
         let checked = self.check_samples(&samples);
         originals.provide();
         checked
@@ -92,8 +93,7 @@ impl Programs<'_> {
                 let mut sample = None;
                 let mut problem = String::new();
                 for run in (0..TRIALS).filter_map(|nth| plan.run(scenario, nth)) {
-                    // Unlike a plain run, this one also reports the files that were looked up but not read.
-                    match runner.freeze(run) {
+                    match with_inputs(runner, run) {
                         Ok(report) => {
                             snapshot.add_run(&report);
                             sample.get_or_insert((run, report));
@@ -119,7 +119,7 @@ impl Programs<'_> {
                 }
                 let run = Run { scenario: missed.scenario, seed: missed.seed };
                 // A run that ends its process has no report, and gets its files one at a time.
-                if let Ok(report) = runner.freeze(run) {
+                if let Ok(report) = with_inputs(runner, run) {
                     snapshot.add_run(&report);
                 }
                 snapshot.add_file(&missed.file);
@@ -136,7 +136,7 @@ impl Programs<'_> {
     fn check_samples(&self, samples: &[(Run, Box<Report>)]) -> Result<()> {
         self.batch.with_runner(&self.tasks(), |runner| {
             for (run, report) in samples {
-                let found = match runner.freeze(*run) {
+                let found = match with_inputs(runner, *run) {
                     Ok(again) if again.digest == report.digest => continue,
                     Ok(again) => again.digest,
                     Err(why) => format!("none: {why}"),
@@ -167,10 +167,12 @@ impl Programs<'_> {
         }
         let repeated = self.batch.run(&self.tasks(), &runs, |index, report| {
             let failure = &mut *failures[index];
-            failure.repeats = report.is_some_and(|report| {
+            failure.repeats = report.as_ref().is_some_and(|report| {
                 report.events == failure.events && report.violations().any(|it| it.identity == failure.identity)
             });
-            if !failure.repeats {
+            if let Some(report) = report.filter(|_| failure.repeats) {
+                self.subjects[runs[index].scenario].task().save(failure.record.clone(), &report, &*self.batch.observer);
+            } else {
                 errors.push(format!(
                     "{} failed with {} on its shard, but runs differently on this host: the shard has a different \
                      processor, or the run uses a file outside its mounts",
@@ -184,4 +186,11 @@ impl Programs<'_> {
             errors.push(format!("cannot reproduce the bugs on this host: {error:#}"));
         }
     }
+}
+
+/// Makes a run, and returns its report with all that it has seen of the host. It must finish.
+fn with_inputs(runner: &mut dyn Runner, run: Run) -> Result<Box<Report>> {
+    let report = worker::traced(runner, run, &Capture { inputs: true, ..Capture::default() }, drop)?;
+    ensure!(!death::is_death(&report), "the run has ended its process, or has reached a limit");
+    Ok(report)
 }

@@ -47,11 +47,13 @@ pub(super) fn named<'a>(
     registry.check_planted(planted)?;
     registry.check_planted(canaries)?;
     let mut subjects = load(&scenarios::find(paths, Scope::Ordinary)?, request, registry)?;
-    let ordinary = subjects.iter().map(|subject| &subject.loaded).filter(|loaded| loaded.kept_run().is_none());
+    let ordinary = subjects.iter().map(|subject| &subject.loaded).filter(|loaded| loaded.saved_run().is_none());
     warn(ordinary.clone(), observer);
+    if request.seeds.is_some() && ordinary.clone().next().is_none() {
+        observer.say("note: --seeds does not apply to a saved run; `cargo dst retest` searches for its bug\n");
+    }
     for Loaded { scenario, replay, .. } in ordinary {
         if let Some(replay) = replay
-            && replay.frozen.is_none()
             && planted.is_empty()
             && !replay.planted.is_empty()
         {
@@ -122,7 +124,7 @@ pub(super) fn of<'a>(
     if files == Files::Snapshot {
         let snapshot = Snapshot::open(&directory.path)?;
         snapshot.check_copies()?;
-        snapshot.into_executables()?.provide();
+        snapshot.provide();
     }
     let subjects = load(&paths, request, registry)?;
     if let Some((swept, subject)) =
@@ -155,13 +157,11 @@ pub(super) fn executables(subjects: &[Subject<'_>], observer: &dyn Observer) -> 
     executables::identify(executables::prepare(subjects.iter().map(|subject| subject.loaded.entry.system), observer)?)
 }
 
-/// Loads scenarios with their planted bugs. A frozen run or a corpus entry names its own, and any other scenario gets
+/// Loads scenarios with their planted bugs. A saved run names its own, and any other scenario gets
 /// the requested bugs that its system has.
 fn load<'a>(paths: &[PathBuf], request: &Request, registry: &'a Registry<'_>) -> Result<Vec<Subject<'a>>> {
     let subject = |loaded: Loaded<'a>| {
-        let planted = if let Some(frozen) = loaded.frozen() {
-            frozen.planted.clone()
-        } else if let Some(kept) = loaded.kept_run() {
+        let planted = if let Some(kept) = loaded.saved_run() {
             loaded.entry.check_planted(&kept.planted)?;
             kept.planted.clone()
         } else {

@@ -51,9 +51,9 @@ fn code_map(hash: &str, path: &Path, store: Store<'_>) -> Result<CodeMap> {
         return Ok(map);
     }
     // On a cluster, the programs run from copies.
-    let copy = Executables::provided().copy_of(path);
+    let file = Executables::provided().real_path(path);
     let programs = programs::require("code coverage")?;
-    let map = programs.code_map(copy.as_deref().unwrap_or(path)).context("cannot read its symbols")?;
+    let map = programs.code_map(&file).context("cannot read its symbols")?;
     ensure!(map.hash == hash, "expected the hash {hash}, found {}; restore the file that was swept", map.hash);
     if let Store::Shard(directory) = store {
         directory.save_code_map(&map)?;

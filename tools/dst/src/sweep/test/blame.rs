@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::slice;
 
 use anyhow::{Context, Result, ensure};
+use seedbed::scenario::Replay;
 use seedbed::{Failure, Report, Time};
 
 use super::culprits;
@@ -13,7 +14,11 @@ use super::findings::{Findings, failure_of, has_bug, has_stall, is_presumed_dead
 use super::suite::{Case, STALL};
 use super::trial::Trial;
 use crate::base::files;
+use crate::base::observer::Observer;
 use crate::base::output::{self, Destination};
+use crate::catalog::saved::store::{self, Key};
+use crate::catalog::saved::{self, SavedRun};
+use crate::exec::worker::capture::Capture;
 use crate::exec::worker::task::Task;
 use crate::exec::worker::{Run, death};
 use crate::sweep::bugs::bugs_of;
@@ -38,6 +43,8 @@ pub(crate) struct Failed {
     pub bundle: Option<String>,
     /// The command that replays that run.
     pub replay: String,
+    /// That run as it is saved, once its rate is known.
+    pub saved: SavedRun,
     /// The scenario file in that command.
     pub scenario: PathBuf,
     /// The variables that this command needs in its environment.
@@ -53,6 +60,18 @@ pub(crate) struct Failed {
 }
 
 impl Failed {
+    /// Saves the run with its inputs. The test has had this many seeds.
+    pub(super) fn save(&mut self, runs: usize, observer: &dyn Observer) {
+        let record = &mut self.saved.replay;
+        // With fewer tests or a shorter stall, the scenario may fail less often than the one that was searched.
+        let is_reduced = self.shortest_stall.is_some() || !self.culprits.is_empty();
+        record.rate = (!is_reduced).then_some([self.count as u64, runs.max(self.count) as u64]);
+        if let Some(digest) = &record.digest {
+            let key = Key::of_name(&self.scenario, record.seed, digest);
+            store::save(&key, &self.saved, observer);
+        }
+    }
+
     /// Whether a stall has found the failure, but an ordinary preemption in the same place would have done so too.
     pub(super) fn needs_only_a_preemption(&self) -> bool {
         self.shortest_stall.is_some_and(|stall| stall <= LONGEST_PREEMPTION)
@@ -145,7 +164,7 @@ impl Trial<'_> {
         } else {
             self.confirm(reduced, report, &identity, count)?
         };
-        let culprits = if case.tests.len() > 1 { tests } else { Vec::new() };
+        let culprits = if case.tests.len() > 1 && !self.batch.stop.is_interrupted() { tests } else { Vec::new() };
         Ok(confirmed.map(|confirmed| Failed { needs_link, culprits, ..confirmed }))
     }
 
@@ -223,31 +242,32 @@ impl Trial<'_> {
         Ok(confirmed.map(|failed| Failed { shortest_stall: Some(lasting(failing)), ..failed }))
     }
 
-    /// Writes the scenario of a failure that `count` seeds have had, and repeats its run in another process. Returns
+    /// Writes the scenario of a failure that `count` seeds have had, and repeats its run in a fresh process. Returns
     /// `None` for a hang that does not repeat.
     fn confirm(&self, case: Case<'_>, report: Report, identity: &str, count: usize) -> Result<Option<Failed>> {
         let task = self.task(case)?;
         save(&task)?;
-        let replay = task.replay_line(report.seed);
-
-        // A run that has ended its process has no digest to compare. A hang is repeated anyway, since it may have been
-        // only a long computation.
-        let is_hang = failure_of(&report).kind.is_hang();
-        if is_hang || !death::is_death(&report) {
-            let again = self.run_once(case, report.seed)?;
-            if is_hang && again.violations().all(|again| !again.kind.is_hang()) {
-                return Ok(None);
-            }
-            // Only the world digests can be compared. The whole digest covers the draws, and the first scenario has
-            // drawn the stall, whereas this one fixes it.
-            let repeats = again.world == report.world || death::is_cut_short(&again);
-            let help = "it may use `rdrand` or `rdseed`, or a file that has changed";
-            ensure!(repeats, "a test failed, but its run is not reproducible; {help}: {replay}");
+        let mut again = self.batch.observe(&task, report.seed, &Capture::default(), drop)?;
+        if self.batch.stop.is_interrupted() && death::is_cut_short(&again) {
+            again = self.run_once(case, report.seed)?;
         }
+        // A hang may have been only a long computation.
+        if failure_of(&report).kind.is_hang() && again.violations().all(|again| !again.kind.is_hang()) {
+            return Ok(None);
+        }
+        // Only the world digests can be compared. The whole digest covers the draws, and the first scenario has drawn
+        // the stall, whereas this one fixes it. So it is the repetition that gives the run its name.
+        let replay = task.named_replay_line(&again);
+        let repeats = again.world == report.world || death::is_cut_short(&again);
+        let help = "it may use `rdrand` or `rdseed`, or a file that has changed";
+        ensure!(repeats, "a test failed, but its run is not reproducible; {help}: {replay}");
         let failure = bugs_of(&report).find(|it| it.identity == identity).context("the run has the bug")?.clone();
+        let record = Replay { failure: Some(failure.signature.clone()), ..saved::replay_table(&again, &[]) };
+        let saved = SavedRun::new(&task.scenario, task.system, record, &again);
         Ok(Some(Failed {
             count,
             report,
+            saved,
             failure,
             bundle: None,
             replay,

@@ -73,11 +73,9 @@ impl Framework for Cargo {
         let targets = TestTarget::build(&settings.directory, &self.flags, settings.programs.atomics());
         let targets = targets.map_err(|error| BadInput::error(error.to_string(), help))?;
         // Cargo has built all targets at once, so no scenario needs to build its own.
-        let mut executables = Executables::provided();
         for target in &targets {
-            executables.paths.insert(target.name.clone(), target.path.canonicalize()?);
+            Executables::add(&target.name, &target.path.canonicalize()?);
         }
-        executables.provide();
         targets.into_iter().map(|target| self.suite(target, settings)).collect()
     }
 

@@ -7,14 +7,16 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use seedbed::host::Places;
 use seedbed::scenario::{ScenarioFile, WorkloadEntry};
 use seedbed::{Phase, ProgramsPlugin, Scenario, Time};
 use toml::{Table, toml};
-use toolchains::test::name_of_tests;
 use toolchains::test::runner::Runner;
+use toolchains::test::{name_of_tests, places};
 
 use crate::base::exit::BadScenarios;
 use crate::base::output::Kind;
+use crate::base::stop::Stop;
 use crate::base::supervisor;
 use crate::catalog::programs;
 
@@ -160,12 +162,12 @@ impl<'a> Case<'a> {
     }
 
     /// Runs the case on the host, and returns whether it passes. Returns `None` if it takes more than `limit` of real
-    /// time.
+    /// time, or is interrupted.
     ///
     /// # Errors
     ///
     /// If it cannot be started.
-    pub(crate) fn passes_on_host(&self, executable: &Path, limit: Duration) -> Result<Option<bool>> {
+    pub(crate) fn passes_on_host(&self, executable: &Path, limit: Duration, stop: &Stop) -> Result<Option<bool>> {
         let mut command = supervisor::command(executable)?;
         command.args(self.framework.args(self.tests)).envs(self.env()).envs(&self.settings.secret_env);
         let mut output = tempfile::tempfile()?;
@@ -174,7 +176,7 @@ impl<'a> Case<'a> {
 
         let began = Instant::now();
         let mut child = command.spawn().with_context(|| format!("cannot start `{}`", executable.display()))?;
-        while child.try_wait()?.is_none() && began.elapsed() < limit {
+        while child.try_wait()?.is_none() && began.elapsed() < limit && !stop.is_interrupted() {
             std::thread::sleep(Duration::from_millis(5));
         }
         let status = child.try_wait()?;
@@ -237,6 +239,14 @@ impl<'a> Case<'a> {
         if let Some(patience) = self.patience {
             system.insert("patience".to_owned(), toml::Value::try_from(patience)?);
         }
+        let places = Places::current();
+        // A workspace, a module or a repository around the project moves with it, unlike a home or a system directory.
+        let moves = |it: &&Path| !SYSTEM_DIRECTORIES.map(Path::new).contains(it) && !places.home.starts_with(it);
+        let root =
+            overlays.into_iter().filter(moves).find(|it| places.project.starts_with(it)).unwrap_or(&places.project);
+        for (_, value) in system.iter_mut() {
+            abbreviate(value, &places, root);
+        }
         Ok(system)
     }
 
@@ -292,5 +302,15 @@ impl<'a> Case<'a> {
             path.set_extension("new.toml");
         }
         path.strip_prefix(&self.settings.directory).unwrap_or(&path).to_owned()
+    }
+}
+
+/// Replaces the directories of this checkout and this user by placeholders, in all strings of a value.
+fn abbreviate(value: &mut toml::Value, of_host: &Places, root: &Path) {
+    match value {
+        toml::Value::String(text) => *text = places::abbreviate(text, of_host, root),
+        toml::Value::Array(values) => values.iter_mut().for_each(|value| abbreviate(value, of_host, root)),
+        toml::Value::Table(table) => table.iter_mut().for_each(|(_, value)| abbreviate(value, of_host, root)),
+        _ => {}
     }
 }

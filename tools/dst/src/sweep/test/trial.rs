@@ -12,24 +12,24 @@
 use std::ops::{ControlFlow, Range, RangeInclusive};
 use std::path::PathBuf;
 use std::slice;
-use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use seedbed::system::{Excuse, Excuses};
-use seedbed::trace::{Kind, Payload, Record, Recorder};
-use seedbed::{Failure, FailureKind, Outcome, ProcessEnd, ProgramFailure, Report, RunOptions};
+use seedbed::trace::{Kind, Payload, Record};
+use seedbed::{Failure, FailureKind, Outcome, ProcessEnd, ProgramFailure, Report};
 use toolchains::test::output::{OutputPart, OutputParts};
 use toolchains::test::runner::Runner;
 
 use super::blame::{Failed, save};
-use super::findings::{Findings, WORK_OF_START, failure_of, has_failed, is_presumed_deadlock};
+use super::findings::{Findings, WORK_OF_START, failure_of, has_failed, has_stall, is_presumed_deadlock};
 use super::suite::{Case, PATIENCE, SEEDS_PER_START};
 use crate::base::exit::{BadInput, BadScenarios};
 use crate::base::{output, text};
 use crate::catalog::registry::Registry;
 use crate::exec::batch::Batch;
-use crate::exec::worker::task::{self, Task};
+use crate::exec::worker::capture::{Capture, Item};
+use crate::exec::worker::task::Task;
 use crate::exec::worker::{self, Run, death};
 
 /// The default number of seeds.
@@ -135,6 +135,11 @@ pub(crate) struct Search<'a> {
 }
 
 impl Search<'_> {
+    /// The name of the test.
+    pub(crate) fn name(&self) -> String {
+        self.case.name()
+    }
+
     /// Whether a seed has failed so far.
     pub(crate) fn has_failed(&self) -> bool {
         !self.findings.failed.is_empty()
@@ -156,7 +161,7 @@ pub(crate) struct Trial<'a> {
     /// The number of cases that share the work.
     pub cases: usize,
     /// Is told of each seed that has been run.
-    pub on_run: &'a dyn Fn(Outcome),
+    pub on_run: &'a dyn Fn(&Report),
 }
 
 impl<'a> Trial<'a> {
@@ -183,12 +188,12 @@ impl<'a> Trial<'a> {
             Search { case, spin_loops: Vec::new(), findings: Findings::default(), rounds: 0, took: Duration::ZERO };
         let seeds = self.seeds();
         if case.suite.runner == Runner::Command && seeds.end - seeds.start > 1 {
-            let report = self.run_once(case, seeds.start)?;
+            let report = self.batch.observe(&self.task(case)?, seeds.start, &Capture::default(), drop)?;
             let has_long_start = report.programs.choices.work_before_schedule.is_some_and(|work| work > WORK_OF_START);
             if has_long_start {
                 search.case.shares_start = true;
             } else {
-                (self.on_run)(report.outcome);
+                (self.on_run)(&report);
                 search.findings.add(report);
             }
         }
@@ -243,8 +248,11 @@ impl<'a> Trial<'a> {
         let (status, warnings) = self.decide(case, &mut findings)?;
         let Findings { runs, virtual_ns, has_schedules, has_generated_code, excuses, .. } = findings;
         let shows_output = self.wants_output && matches!(status, TestStatus::Passed | TestStatus::Ignored);
-        let output =
-            if shows_output { output(&self.task(case.without_stall())?, self.seeds().start)? } else { String::new() };
+        let output = if shows_output {
+            output(&self.task(case.without_stall())?, self.seeds().start, self.batch)?
+        } else {
+            String::new()
+        };
         Ok(Tried {
             name: case.name(),
             status,
@@ -291,7 +299,10 @@ impl<'a> Trial<'a> {
     /// Runs one seed in a worker.
     pub(super) fn run_once(&self, case: Case<'_>, seed: u64) -> Result<Report> {
         let run = Run { scenario: 0, seed };
-        self.batch.with_runner(slice::from_ref(&self.task(case)?), |runner| Ok(*worker::report(runner, run)?))
+        let tasks = [self.task(case)?];
+        let attempt = || self.batch.with_runner(&tasks, |runner| Ok(*worker::report(runner, run)?));
+        // The first signal ends the search, but what has been found is still to be reported.
+        attempt().or_else(|error| if self.batch.stop.is_interrupted() { attempt() } else { Err(error) })
     }
 
     /// Runs the seeds up to the end of a round. After a hang in a loop that may be waiting for another thread, it
@@ -409,13 +420,13 @@ impl<'a> Trial<'a> {
 
     /// Repeats each seed that has failed after a stall, to learn whether the failure remains without that.
     fn repeat_without_stalls(&self, case: Case<'_>, findings: &mut Findings) -> Result<()> {
-        let mut stalled = std::mem::take(&mut findings.stalled).into_iter();
-        let runs = Vec::from_iter(stalled.as_slice().iter().map(|report| Run { scenario: 0, seed: report.seed }));
+        let stalled = std::mem::take(&mut findings.stalled);
+        let runs = Vec::from_iter(stalled.iter().map(|report| Run { scenario: 0, seed: report.seed }));
         if runs.is_empty() {
             return Ok(());
         }
-        self.batch.run(slice::from_ref(&self.task(case.without_stall())?), &runs, |_, report| {
-            let first = stalled.next().expect("the reports come in the order of the runs");
+        self.batch.run(slice::from_ref(&self.task(case.without_stall())?), &runs, |index, report| {
+            let first = stalled[index].clone();
             let report = report.expect("the scenario is valid");
             let is_futile = death::is_death(&report) || report.outcome == Outcome::Unknown && !report.is_only_vacuous();
             findings.add_repetition(first, *report);
@@ -432,14 +443,15 @@ impl<'a> Trial<'a> {
         findings: &mut Findings,
         condition: impl Fn(&Findings) -> bool,
     ) -> Result<()> {
-        let goes_on = |findings: &Findings| !findings.is_futile() && condition(findings);
+        let goes_on =
+            |findings: &Findings| !findings.is_futile() && !self.batch.stop.is_interrupted() && condition(findings);
         if seeds.is_empty() || !goes_on(findings) {
             return Ok(());
         }
         let runs: Vec<Run> = seeds.map(|seed| Run { scenario: 0, seed }).collect();
         self.batch.run(slice::from_ref(task), &runs, |_, report| {
             let report = *report.expect("the scenario is valid");
-            (self.on_run)(report.outcome);
+            (self.on_run)(&report);
             findings.add(report);
             if goes_on(findings) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })
@@ -461,6 +473,7 @@ impl<'a> Trial<'a> {
         if bugs.is_empty() {
             warnings.extend(self.blame_leak(case, &findings.leaked)?);
         }
+        warnings.iter_mut().for_each(|warning| warning.save(findings.runs, &*self.batch.observer));
         for bug in warnings.extract_if(.., |warning| self.is_strict || warning.needs_only_a_preemption()) {
             seeds = (seeds + bug.count).min(findings.runs);
             bugs.push(bug);
@@ -475,6 +488,9 @@ impl<'a> Trial<'a> {
 
         let status = match findings.unknown.take() {
             Some(why) => TestStatus::Unknown(why),
+            None if self.batch.stop.is_interrupted() => {
+                TestStatus::Unknown(format!("interrupted after {}", text::count(findings.runs as u64, "seed")))
+            }
             None if findings.passed > 0 => TestStatus::Passed,
             None => TestStatus::Ignored,
         };
@@ -496,12 +512,14 @@ impl<'a> Trial<'a> {
 
         // This comes first, because a run on the host may change files that the failing runs have read.
         let mut bugs = self.blame(case, &failed)?;
+        bugs.iter_mut().for_each(|bug| bug.save(findings.runs, &*self.batch.observer));
 
         // If no seed has passed, only a run on the host can tell a bug from a shortcoming of the simulator. That run is
         // omitted if a sanitizer has seen the bug itself, since the host might miss it, and if the test has helpers,
         // which are in place only in the simulator.
         let is_seen = failed.iter().any(|report| failure_of(report).kind.is_sanitizer_report());
-        let runs_on_host = passed == 0 && !is_seen && case.suite.helpers.is_empty();
+        let runs_on_host =
+            passed == 0 && !is_seen && case.suite.helpers.is_empty() && !self.batch.stop.is_interrupted();
         let is_deadlocked = failed.iter().all(|report| failure_of(report).kind.is_deadlock());
         let limit = self.batch.limits.run_time().min(if is_deadlocked { DEADLOCK_ON_HOST } else { Duration::MAX });
         // This is `None` if the run on the host has timed out. Omitting that run has the same effect as its failure.
@@ -509,7 +527,7 @@ impl<'a> Trial<'a> {
             self.batch.observer.say(&format!("no seed passed, so `{}` is run once on the host\n", case.name()));
             // The workers would keep the files as they were before.
             self.batch.end_idle_workers();
-            case.passes_on_host(&executable(task)?, limit)?
+            case.passes_on_host(&executable(task)?, limit, &self.batch.stop)?
         } else {
             Some(false)
         };
@@ -572,6 +590,12 @@ fn executable(task: &Task<'_>) -> Result<PathBuf> {
     built.pop().context("a test has an executable")
 }
 
+/// The failure of a run, unless a repetition may yet excuse it.
+pub(crate) fn certain_failure(report: &Report) -> Option<&Failure> {
+    let is_doubtful = has_stall(report) || is_presumed_deadlock(report) || death::is_cut_short(report);
+    report.failure.as_ref().filter(|_| has_failed(report) && !is_doubtful)
+}
+
 /// The requests of a run that the simulator has declined, as a list.
 pub(crate) fn declined(report: &Report) -> String {
     Vec::from_iter(report.programs.declined.iter().map(String::as_str)).join(", ")
@@ -585,18 +609,15 @@ fn spin_loop(failure: &Failure) -> Option<String> {
     }
 }
 
-/// What a test prints with a seed. The run is made in this process, which is safe because it has already passed in a
-/// worker.
-fn output(task: &Task<'_>, seed: u64) -> Result<String> {
-    let (sender, lines) = mpsc::channel();
-    let keep = move |record: Record| {
-        if let Payload::Output { line, .. } = record.payload {
-            let _ = sender.send(line);
+/// What a test prints with a seed.
+fn output(task: &Task<'_>, seed: u64, batch: &Batch) -> Result<String> {
+    let mut lines = Vec::new();
+    batch.observe(task, seed, &Capture::of_kinds([Kind::Log]), |item| {
+        if let Item::Record(Record { payload: Payload::Output { line, .. }, .. }) = item {
+            lines.push(line);
         }
-    };
-    let recorder = Some(Recorder::new(Box::new(keep)).only([Kind::Log]));
-    task::run(task, seed, RunOptions::default().recorder(recorder)).into_report()?;
+    })?;
     let mut parts = OutputParts::default();
-    let own: Vec<String> = lines.try_iter().filter(|line| parts.of(line) != OutputPart::Framing).collect();
+    let own: Vec<String> = lines.into_iter().filter(|line| parts.of(line) != OutputPart::Framing).collect();
     Ok(own.join("\n").trim_matches('\n').to_owned())
 }

@@ -78,10 +78,7 @@ impl Commit {
     /// The numbers of each system that was swept.
     pub(crate) fn measured(&self) -> BTreeMap<&str, Measured> {
         let measure = |name: &str| {
-            let mut runs = 0;
-            for (path, scenario) in self.of(name).flat_map(|(_, system)| &system.scenarios) {
-                runs += scenario.runs;
-            }
+            let runs = self.of(name).map(|(_, system)| system.runs()).sum();
             let (_, largest) = self.of(name).max_by_key(|(sweep, system)| (sweep.planted.is_empty(), system.runs()))?;
             Some(Measured { runs, metrics: largest.metrics })
         };

@@ -110,3 +110,11 @@ fn a_fault_that_the_report_of_a_panic_triggers_does_not_hide_it() {
     let trace = on(&scenario, "replay FILE 1 --kind fault").expect(Exit::BugFound).out;
     assert_has(&trace, &["kill server-0", "FAIL program:subject:panic:"]);
 }
+
+#[test]
+fn an_assertion_that_no_run_evaluates_is_named_and_makes_a_long_sweep_inconclusive() {
+    let sweep = |rest, seeds: u64| on(&writing(&lines(&[]), rest), &format!("sweep FILE --seeds {seeds}"));
+    assert_has(&sweep("", 1).expect(Exit::Passed).out, &["`is small` was never evaluated in 1 run"]);
+    assert_has(&sweep("", 20).expect(Exit::Inconclusive).out, &["`is small` was never evaluated in 20 runs"]);
+    sweep("[expect]\nunreachable = ['antithesis:is small']", 20).expect(Exit::Passed);
+}

@@ -28,7 +28,7 @@ fn a_bundle_has_all_about_the_run() {
     assert_eq!(files(&bundle), expected.collect());
     let text = |name: &str| fs::read_to_string(bundle.join(name)).unwrap();
 
-    assert_eq!(text("scenario.toml"), fs::read_to_string("tests/scenarios/crash.toml").unwrap());
+    assert!(text("scenario.toml").starts_with(&fs::read_to_string("tests/scenarios/crash.toml").unwrap()));
     let replay = failure["replay"].as_str().unwrap();
     assert!(text("README.md").contains(replay), "{}", text("README.md"));
 
@@ -38,7 +38,7 @@ fn a_bundle_has_all_about_the_run() {
     for field in ["world", "signature", "seed", "at_ns", "events"] {
         assert_eq!(again[field], report[field], "{field}");
     }
-    assert!(text("README.md").contains(&format!("cargo dst {frozen}")), "{}", text("README.md"));
+    assert!(text("README.md").contains(&format!("cargo dst replay {}", bundle.display())), "{}", text("README.md"));
 
     // The smallest scenario with the same failure, with the line that the summary names.
     let minimal = failure["minimal"].as_str().unwrap();

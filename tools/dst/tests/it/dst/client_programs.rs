@@ -110,3 +110,12 @@ fn a_swarm_restarts_the_servers_between_dumps() {
     let summary = on(&swarm, "sweep FILE --seeds 40 --fail-fast --jobs 1 --json").expect(Exit::BugFound).last();
     assert_eq!(summary["failures"][0]["signature"], "restart:differs");
 }
+
+#[test]
+fn a_read_without_a_value_is_an_error() {
+    let client = r#"command = 'sh'
+args = ['-c', 'while read request; do echo "{\"type\":\"ok\"}"; done']
+operations = ['get', 'put']"#;
+    let error = on(&format!("{STORE}[system.roles.client]\n{client}"), "replay FILE 1").expect(Exit::BadInput).err;
+    assert_has(&error, &["`value`"]);
+}

@@ -38,7 +38,7 @@ fn files_are_compared_too() {
     let directory = tempfile::tempdir().unwrap();
     let file = |name: &str| directory.path().join(name).display().to_string();
     for (name, seed) in [("a", 1), ("b", 2)] {
-        dst(&format!("replay tests/scenarios/calm.toml {seed} --freeze {}", file(&format!("{name}.toml"))));
+        dst(&format!("replay tests/scenarios/calm.toml {seed} --freeze --keep {}", file(&format!("{name}.toml"))));
         let trace = dst(&format!("replay tests/scenarios/plain.toml {seed} --trace")).out;
         let events = trace
             .lines()

@@ -203,7 +203,7 @@ fn the_logic_of_the_page_holds_without_a_browser() {
 fn the_story_of_a_frozen_run_ends_with_a_valid_command() {
     let directory = tempfile::tempdir().unwrap();
     let frozen = directory.path().join("frozen.toml");
-    dst(&format!("replay {} --freeze {}", crash(), frozen.display())).expect(Exit::BugFound);
+    dst(&format!("replay {} --freeze --keep {}", crash(), frozen.display())).expect(Exit::BugFound);
     let story = dst(&format!("explain {} --text", frozen.display())).expect(Exit::Passed).out;
     let (_, command) = story.rsplit_once("cargo dst ").unwrap();
     assert_eq!(dst(&format!("{command} --text")).expect(Exit::Passed).out, story);

@@ -24,7 +24,7 @@ fn after_fault_in(services: &str, fault: &str) -> String {
     let directory = tempfile::tempdir().unwrap();
     let frozen = directory.path().join("frozen.toml").display().to_string();
     let scenario = format!("{services}[[fault]]\n{fault}\n");
-    let original = on(&scenario, &format!("replay FILE 1 --json --freeze {frozen}")).expect(Exit::Passed).last();
+    let original = on(&scenario, &format!("replay FILE 1 --json --freeze --keep {frozen}")).expect(Exit::Passed).last();
     let again = dst(&format!("replay {frozen} --kind fault --kind log --verbose")).expect(Exit::Passed).out;
     assert_has(&again, &[original["world"].as_str().unwrap()]);
     again.split_once(" fault ").expect(&again).1.to_owned()

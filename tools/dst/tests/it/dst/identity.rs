@@ -202,8 +202,10 @@ fn shrinking_keeps_the_planted_bug_that_caused_the_failure() {
     let shrunk = directory.shrink("0 --planted twins.late --planted twins.early");
     assert_eq!(shrunk["planted"], json!(["twins.early"]));
     assert_eq!(shrunk["notes"], json!(["the failure does not need twins.late, which is now disabled"]));
-    directory
-        .dst("replay @/s.toml 0 --planted twins.late --planted twins.early --freeze @/frozen.toml", Exit::BugFound);
+    directory.dst(
+        "replay @/s.toml 0 --planted twins.late --planted twins.early --freeze --keep @/frozen.toml",
+        Exit::BugFound,
+    );
     let of_frozen = directory.dst("shrink @/frozen.toml --json", Exit::Passed).last();
     assert_eq!((&of_frozen["planted"], &of_frozen["notes"]), (&shrunk["planted"], &shrunk["notes"]));
     // With a seed the file is an ordinary scenario, without its planted bugs.
@@ -252,7 +254,7 @@ fn no_text_breaks_a_file() {
     let bug = directory.dst("sweep @/s.toml --seeds 8 --json", Exit::BugFound).last()["failures"][0].clone();
     let run = format!("@/s.toml {}", bug["seed"]);
     directory.shrink(&bug["seed"].to_string());
-    directory.dst(&format!("replay {run} --freeze @/frozen.toml"), Exit::BugFound);
+    directory.dst(&format!("replay {run} --freeze --keep @/frozen.toml"), Exit::BugFound);
     assert_eq!(directory.dst("replay @/frozen.toml --json", Exit::BugFound).last()["signature"], bug["signature"]);
     directory.dst(&format!("explain {run} --diff nearest"), Exit::Passed);
     directory.dst(&format!("replay {run} --keep @/kept.toml"), Exit::BugFound);

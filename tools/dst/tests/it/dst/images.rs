@@ -80,7 +80,7 @@ fn a_failure_after_a_restart_is_shrunk_explained_and_frozen() {
     assert!(small.contains("[crash_states]") && !small.contains("[[fault]]"), "{small}");
     let story = case.dst("explain @/small.toml --text").expect(Exit::Passed).out;
     assert!(story.contains("server-0's disk: crash lost") && story.contains(" (point "), "{story}");
-    let first = case.dst("replay @/store.toml 1 --freeze @/frozen.toml --json").expect(Exit::BugFound).last();
+    let first = case.dst("replay @/store.toml 1 --freeze --keep @/frozen.toml --json").expect(Exit::BugFound).last();
     let again = case.dst("replay @/frozen.toml --json").expect(Exit::BugFound).last();
     assert_eq!((&again["world"], &again["drift"]), (&first["world"], &Value::Null));
 }

@@ -59,22 +59,23 @@ fn the_minimums_of_a_sweep_do_not_apply_to_a_kept_run() {
 }
 
 #[test]
-fn drift_fails_every_report_until_it_is_refreshed() {
+fn drift_fails_every_report_of_a_strict_sweep_until_it_is_refreshed() {
     let kept = Kept::new("tests/scenarios/calm.toml 3", Exit::Passed);
     let original = kept.text() + "# my own words\n";
     kept.write(&original);
     kept.drift();
-    let screen = kept.0.dst("sweep @ --junit @/r.xml --markdown @/r.md").expect(Exit::BugFound).out;
+    assert!(kept.0.dst("sweep @").expect(Exit::Passed).out.contains("so do 20 further seeds"));
+    let screen = kept.0.dst("sweep @ --strict --junit @/r.xml --markdown @/r.md").expect(Exit::BugFound).out;
     assert!(screen.contains("FAIL, 1 corpus entry drifted"), "{screen}");
     let [junit, markdown] = ["r.xml", "r.md"].map(|name| fs::read_to_string(kept.0.0.path().join(name)).unwrap());
     assert!(junit.contains(r#"type="drifted""#), "{junit}");
     for report in [screen, junit, markdown] {
-        assert!(report.contains("expected the digest 0") && report.contains("--refresh"), "{report}");
+        assert!(report.contains("digest was 0") && report.contains("--refresh"), "{report}");
     }
     kept.0.dst("sweep @/run.toml --shard slice:1/1 --results @/results");
-    assert_eq!(kept.0.dst("merge @/results --json").expect(Exit::BugFound).last()["verdict"], "drifted");
-    assert!(kept.0.dst("replay @/run.toml").expect(Exit::Passed).err.contains("this run has drifted"));
-    assert!(!kept.0.dst("replay @/run.toml 4").expect(Exit::Passed).err.contains("drifted"));
+    assert_eq!(kept.0.dst("merge @/results --strict --json").expect(Exit::BugFound).last()["verdict"], "drifted");
+    assert!(kept.0.dst("replay @/run.toml").expect(Exit::Inconclusive).err.contains("NOT THE SAME RUN"));
+    assert!(!kept.0.dst("replay @/run.toml 4").expect(Exit::Passed).err.contains("NOT THE SAME RUN"));
 
     assert!(kept.0.dst("sweep @ --refresh").expect(Exit::Passed).out.contains("PASS, 1 digest refreshed"));
     assert_eq!(kept.text(), original);
@@ -84,14 +85,14 @@ fn drift_fails_every_report_until_it_is_refreshed() {
 #[test]
 fn a_frozen_entry_is_compared_by_its_digest_and_an_extension_stays_frozen() {
     let kept = Kept(Results::new());
-    kept.0.dst("replay tests/scenarios/calm.toml 3 --freeze @/run.toml").expect(Exit::Passed);
+    kept.0.dst("replay tests/scenarios/calm.toml 3 --freeze --keep @/run.toml").expect(Exit::Passed);
     kept.write(&kept.text().replace("\nfrozen = \"", "\ndigest = \"\"\nfrozen = \"0"));
-    let note = |file: &str| kept.0.dst(&format!("replay @/{file}")).expect(Exit::Passed).err;
-    assert!(note("run.toml").contains("has drifted"));
+    let note = |file: &str| kept.0.dst(&format!("replay @/{file}")).err;
+    assert!(note("run.toml").contains("NOT THE SAME RUN"));
     kept.0.dst("sweep @ --refresh").expect(Exit::Passed);
     assert_eq!(note("run.toml"), "");
     fs::write(kept.0.0.path().join("more.toml"), "extends = 'run.toml'").unwrap();
-    assert!(note("more.toml").contains("differs from the frozen run"));
+    assert!(note("more.toml").contains("NOT THE SAME RUN"));
 }
 
 #[test]
@@ -101,7 +102,7 @@ fn a_run_that_fails_is_not_refreshed() {
     let before = kept.text();
     let summary = kept.0.dst("sweep @ --refresh --json").expect(Exit::BugFound).last();
     assert_eq!((&summary["failures"][0]["signature"], &summary["refreshed"]), (&json!("linearizable"), &json!([])));
-    assert!(summary["failures"][0]["replay"].as_str().unwrap().ends_with("/run.toml"));
+    assert!(summary["failures"][0]["replay"].as_str().unwrap().contains("/run.toml "));
     assert_eq!(kept.text(), before);
 }
 
@@ -138,8 +139,14 @@ fn bad_input_is_one_error() {
     let kept = Kept::new("tests/scenarios/calm.toml 1 --planted forgetful.harmless", Exit::Passed);
     kept.0.refuses("replay tests/scenarios/calm.toml 2 --keep @/run.toml", "already exists");
     kept.0.refuses("sweep tests/scenarios/calm.toml --seeds 1 --refresh", "found none");
-    kept.0.dst("replay @/run.toml --freeze @/frozen.toml").expect(Exit::Passed);
-    kept.0.refuses("replay @/frozen.toml --keep @/other.toml", "is a frozen run");
+
     kept.write(&kept.text().replace("forgetful.harmless", "forgetful.harmles"));
     kept.0.refuses("sweep @/run.toml", "did you mean `forgetful.harmless`?");
+}
+
+#[test]
+fn a_frozen_run_can_be_kept_again() {
+    let kept = Kept::new("tests/scenarios/calm.toml 1 --freeze", Exit::Passed);
+    kept.0.dst("replay @/run.toml --keep @/other.toml").expect(Exit::Passed);
+    kept.0.dst("sweep @/other.toml --strict").expect(Exit::Passed);
 }

@@ -31,7 +31,9 @@ fn unmet(entries: &str, seeds: u64) -> String {
 #[test]
 fn a_trigger_that_never_fires_is_a_warning_in_a_short_sweep_and_inconclusive_in_a_long_one() {
     let screen = sweep(NEVER, "--seeds 19").expect(Exit::Passed).out;
-    assert_has(&screen, &["`fault-1` (line 6) never happened in 19 runs", "excused: 1 short-sweep"]);
+    assert_has(&screen, &["`fault-1` (line 6) never happened in 19 runs"]);
+    assert!(!screen.contains("excused"), "{screen}");
+    assert_has(&sweep(NEVER, "--seeds 19 --verbose").out, &["excused: 1 short-sweep"]);
     assert_has(&unmet(&format!("{PAUSE}{NEVER}"), 20), &["the trigger `fault-2` (line 10)", "`optional = true`"]);
     sweep(&format!("{NEVER}optional = true"), "--seeds 20").expect(Exit::Passed);
     sweep(&format!("{NEVER}enabled.chance = 0.3"), "--seeds 20").expect(Exit::Passed);
@@ -39,7 +41,9 @@ fn a_trigger_that_never_fires_is_a_warning_in_a_short_sweep_and_inconclusive_in_
 
 #[test]
 fn a_fault_that_is_refused_or_hits_nothing_has_not_taken_effect() {
-    assert_has(&unmet(&format!("{REFUSED}{PAUSE}"), 2), &["`fault-1` (line 6) never took effect in 2 attempts"]);
+    assert_has(&unmet(&format!("{REFUSED}{PAUSE}"), 5), &["`fault-1` (line 6) never took effect in 5 attempts"]);
+    // In so few runs, the other fault may have been in the way.
+    sweep(&format!("{REFUSED}{PAUSE}"), "--seeds 2").expect(Exit::Passed);
     sweep(&format!("{REFUSED}optional = true"), "--seeds 2").expect(Exit::Passed);
     let idle = "[[fault]]\nat = '1ms'\nfor = '1ms'\ndo.disk_stall = 'client'\n";
     assert_has(&unmet(idle, 2), &["no operation waited"]);
@@ -50,7 +54,7 @@ fn a_fault_that_is_refused_or_hits_nothing_has_not_taken_effect() {
 #[test]
 fn a_few_futile_attempts_in_many_runs_may_be_bad_luck() {
     let rare = format!("{REFUSED}enabled.chance = 0.1\n{PAUSE}");
-    assert_has(&sweep(&rare, "--seeds 40").expect(Exit::Passed).out, &["never took effect", "1 short-sweep"]);
+    assert_has(&sweep(&rare, "--seeds 40").expect(Exit::Passed).out, &["never took effect", "too short"]);
     sweep(&rare.replacen("at = '1ms'", "every = '2ms'", 1), "--seeds 40").expect(Exit::Passed);
     assert_has(&unmet(&rare, 150), &["`fault-1` (line 6) never took effect"]);
 }

@@ -150,7 +150,7 @@ fn the_largest_seed_is_a_seed() {
 
 fn frozen(directory: &Path, flags: &str) -> String {
     let file = directory.join("bug.toml").display().to_string();
-    let line = format!("replay tests/scenarios/crash.toml {} --freeze {file} {flags}", failing());
+    let line = format!("replay tests/scenarios/crash.toml {} --freeze --keep {file} {flags}", failing());
     dst(&line).expect(Exit::BugFound);
     file
 }
@@ -173,8 +173,8 @@ fn a_frozen_run_is_the_same_run() {
 fn a_frozen_run_takes_no_seed_and_no_planted_bug() {
     let directory = tempfile::tempdir().unwrap();
     let file = frozen(directory.path(), "");
-    let ended = dst(&format!("replay {file} 3")).expect(Exit::BadInput);
-    assert!(ended.err.contains("it takes no seed"), "{}", ended.err);
+    let ended = dst(&format!("replay {file} 300")).expect(Exit::BadInput);
+    assert!(ended.err.contains("it takes no other seed"), "{}", ended.err);
     let ended = dst(&format!("replay {file} --planted forgetful.stale")).expect(Exit::BadInput);
     assert!(ended.err.contains("a frozen run takes no --planted"), "{}", ended.err);
 }
@@ -187,30 +187,34 @@ fn a_sweep_makes_a_frozen_run_once_however_it_was_edited() {
         dst(&format!("sweep {file} tests/scenarios/calm.toml --seeds 3 --json")).expect(Exit::BugFound).last();
     assert_eq!((&summary["runs"], &summary["failed"], &summary["complete"]), (&4.into(), &1.into(), &true.into()));
     let replay = summary["failures"][0]["replay"].as_str().unwrap();
-    assert_eq!(replay, format!("cargo dst replay {file}"));
+    assert!(replay.starts_with(&format!("cargo dst replay {file} {}@", failing())), "{replay}");
     dst(replay.strip_prefix("cargo dst ").unwrap()).expect(Exit::BugFound);
-    // Without its only fault.
-    let text = fs::read_to_string(&file).unwrap();
-    fs::write(&file, text.split_once("\n[[fault]]").unwrap().0).unwrap();
-    let ended = dst(&format!("sweep {file}")).expect(Exit::Passed);
-    assert!(ended.out.contains("1 run, 1 passed"), "{}", ended.out);
+    // Without its only fault the run passes, but the scenario that it came from still has the bug.
+    fs::write(&file, without_faults(&fs::read_to_string(&file).unwrap())).unwrap();
+    assert_has(&dst(&format!("sweep {file}")).expect(Exit::BugFound).out, &["1 run, 1 passed", "its run has changed"]);
+}
+
+/// A frozen run without its entries `[[fault]]`.
+fn without_faults(text: &str) -> String {
+    let mut table: toml::Table = text.parse().unwrap();
+    table.remove("fault").unwrap();
+    table.to_string()
 }
 
 #[test]
-fn a_frozen_run_that_is_another_now_is_a_run_like_any_other() {
+fn a_frozen_run_that_has_changed_says_so_and_never_passes() {
     let directory = tempfile::tempdir().unwrap();
     let file = frozen(directory.path(), "");
     let text = fs::read_to_string(&file).unwrap();
     let line = text.lines().find(|line| line.starts_with("frozen = ")).unwrap();
     fs::write(&file, text.replace(line, "frozen = \"00ff\"")).unwrap();
     let ended = dst(&format!("replay {file}")).expect(Exit::BugFound);
-    assert!(ended.err.contains("note: this run differs from the frozen run"), "{}", ended.err);
+    assert!(ended.err.contains("NOT THE SAME RUN: expected the digest 00ff"), "{}", ended.err);
     let ended = dst(&format!("replay {file} --json")).expect(Exit::BugFound);
-    assert!(ended.last()["drift"].as_str().unwrap().contains("00ff"));
+    assert!(ended.last()["drift"].is_string());
     // Without its only fault it does not fail: what the original expects of faults is not in the file.
-    let (head, _) = text.split_once("\n[[fault]]").unwrap();
-    fs::write(&file, head).unwrap();
-    dst(&format!("replay {file}")).expect(Exit::Passed);
+    fs::write(&file, without_faults(&text)).unwrap();
+    assert_has(&dst(&format!("replay {file}")).expect(Exit::Inconclusive).out, &["PASS"]);
 }
 
 #[test]
@@ -219,14 +223,15 @@ fn a_file_is_only_replaced_by_force() {
     let file = frozen(directory.path(), "");
     let text = fs::read_to_string(&file).unwrap();
     fs::write(&file, "mine").unwrap();
-    let ended = dst(&format!("replay tests/scenarios/crash.toml {} --freeze {file}", failing())).expect(Exit::BadInput);
+    let ended =
+        dst(&format!("replay tests/scenarios/crash.toml {} --freeze --keep {file}", failing())).expect(Exit::BadInput);
     assert!(ended.err.contains("already exists"), "{}", ended.err);
     assert_eq!(ended.out, "", "it said so before it ran");
     assert_eq!(fs::read_to_string(&file).unwrap(), "mine");
     frozen(directory.path(), "--force");
     assert_eq!(fs::read_to_string(&file).unwrap(), text);
     let nowhere = directory.path().join("nowhere/bug.toml").display().to_string();
-    let ended = dst(&format!("replay tests/scenarios/calm.toml 1 --freeze {nowhere}")).expect(Exit::BadInput);
+    let ended = dst(&format!("replay tests/scenarios/calm.toml 1 --freeze --keep {nowhere}")).expect(Exit::BadInput);
     assert!(ended.err.contains("there is no directory"), "{}", ended.err);
 }
 
@@ -237,7 +242,7 @@ fn what_is_not_linearizable_is_there_as_data() {
     let run = dst("replay tests/scenarios/calm.toml 7 --json").expect(Exit::Passed).last();
     assert_eq!(run.get("linearization"), None);
     let ended = dst("replay tests/scenarios/calm.toml 7 --force").expect(Exit::BadInput);
-    assert!(ended.err.contains("--freeze"), "{}", ended.err);
+    assert!(ended.err.contains("--keep"), "{}", ended.err);
 }
 
 #[test]
@@ -314,10 +319,10 @@ fn a_frozen_failure_passes_once_its_cause_is_gone() {
     // A run that fails is not enforced by its counts, which may be low only because it ends early.
     let text = fs::read_to_string("tests/scenarios/crash.toml").unwrap();
     fs::write(&scenario, text + "[expect.run]\ncrash = 2\n").unwrap();
-    dst(&format!("replay {scenario} {} --freeze {file}", failing())).expect(Exit::BugFound);
+    dst(&format!("replay {scenario} {} --freeze --keep {file}", failing())).expect(Exit::BugFound);
     let text = fs::read_to_string(&file).unwrap();
-    fs::write(&file, text.split_once("\n[[fault]]").unwrap().0).unwrap();
-    dst(&format!("replay {file}")).expect(Exit::Passed);
+    fs::write(&file, without_faults(&text)).unwrap();
+    assert_eq!(dst(&format!("replay {file} --json")).last()["verdict"], "pass");
 }
 
 #[test]

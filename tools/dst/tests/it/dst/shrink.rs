@@ -109,7 +109,7 @@ fn the_result_depends_on_nothing_but_the_run() {
     assert_eq!(first, shrunk(&format!("{scenario} 5"), 3));
     // A frozen run and a bundle are that run, too: only the name of the file differs.
     let frozen = directory.path().join("frozen.toml");
-    dst(&format!("replay {scenario} 5 --freeze {}", frozen.display())).expect(Exit::BugFound);
+    dst(&format!("replay {scenario} 5 --freeze --keep {}", frozen.display())).expect(Exit::BugFound);
     let body = |text: &str| text.lines().skip(1).map(str::to_owned).collect::<Vec<_>>();
     for input in [&frozen, directory.path()] {
         assert_eq!(body(&shrunk(&input.display().to_string(), 2)), body(&first));
@@ -143,7 +143,7 @@ fn bad_input_gives_one_error() {
 
     // A bundle of another build: its run is another one now.
     let frozen = directory.path().join("frozen.toml");
-    dst(&format!("replay {scenario} 5 --freeze {}", frozen.display())).expect(Exit::BugFound);
+    dst(&format!("replay {scenario} 5 --freeze --keep {}", frozen.display())).expect(Exit::BugFound);
     let text = fs::read_to_string(&frozen).unwrap();
     let (before, _) = text.split_once("frozen = \"").unwrap();
     let (_, after) = text.split_once("frozen = \"").unwrap().1.split_once('"').unwrap();

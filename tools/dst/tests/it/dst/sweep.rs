@@ -301,16 +301,6 @@ fn what_only_worker_processes_can_do_is_not_ignored_without_them() {
 }
 
 #[test]
-fn a_sweep_says_when_more_seeds_reach_nothing_new() {
-    let out = dst("sweep tests/scenarios/calm.toml --seeds 130 --verbose").expect(Exit::Passed).out;
-    assert!(out.contains("about 0 new in the next 100 seeds: saturated"), "{out}");
-    assert!(out.contains("1 scenario saturated"), "{out}");
-    let summary = dst("sweep tests/scenarios/calm.toml tests/scenarios/crash.toml --seeds 101 --json").last();
-    let situations = |row: usize| summary["scenarios"][row]["saturation"]["situations"].as_u64().unwrap();
-    assert!(0 < situations(0) && situations(0) < situations(1), "crashes are situations");
-}
-
-#[test]
 fn known_failures_are_counted() {
     let calm = std::fs::read_to_string("tests/scenarios/calm.toml").unwrap();
     let knowing = |keys: &str, line: &str| {

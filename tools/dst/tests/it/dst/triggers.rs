@@ -133,7 +133,7 @@ fn a_frozen_run_is_the_same_with_or_without_its_breakpoints() {
     ] {
         let _ = fs::remove_file(&frozen);
         let original =
-            replay(when, fault, &format!("--json --freeze {}", frozen.display())).expect(Exit::Passed).last();
+            replay(when, fault, &format!("--json --freeze --keep {}", frozen.display())).expect(Exit::Passed).last();
         let again = dst(&format!("replay {} --json", frozen.display())).expect(Exit::Passed).last();
         assert!(fs::read_to_string(&frozen).unwrap().contains("\nat = "), "{when}");
         assert!(original["world"].is_string() && original["world"] == again["world"], "{when}");

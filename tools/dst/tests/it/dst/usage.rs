@@ -54,7 +54,7 @@ fn what_is_no_command_is_bad_input() {
         ("merge results --trends t.html --junit r.xml", "cannot be used with"),
         ("replay tests/scenarios/calm.toml minus", "invalid digit"),
         ("replay tests/scenarios/calm.toml 1 --kind fautl", "'fault'"),
-        ("replay tests/scenarios/calm.toml 1 --force", "--freeze"),
+        ("replay tests/scenarios/calm.toml 1 --force", "--keep"),
         ("new scenario plain", "<NAME>"),
         ("explain tests/scenarios/calm.toml 1 --json", "--likelihood"),
         ("explain tests/scenarios/calm.toml 1 --tries 2", "--likelihood"),

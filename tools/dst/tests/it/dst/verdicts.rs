@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::json;
 use toml::{Table, Value};
 
-use super::{Ended, dst};
+use super::{Ended, assert_has, dst};
 
 /// The role of the server that misbehaves on request.
 pub(super) const STORE: &str =
@@ -171,7 +171,11 @@ impl Row {
         let ended = dst(&format!("replay {} {seed} --json", path.display()));
         ended.exit == Exit::BugFound && {
             let run = ended.last();
-            run["signature"].as_str().unwrap().starts_with(bug) && self.has_acted(&run["counters"])
+            let signature = run["signature"].as_str().unwrap();
+            if ["watch:", "version:", "replicas:", "restart:"].iter().any(|check| signature.starts_with(check)) {
+                assert_has(&check_export(path, seed, "history.edn").expect(Exit::BugFound).out, &[signature]);
+            }
+            signature.starts_with(bug) && self.has_acted(&run["counters"])
         }
     }
 
@@ -208,6 +212,27 @@ impl Row {
             Some(expected) if !signatures.any(|it| it.starts_with(expected)) => wrong(format!("expected {expected}")),
             _ if !self.has_acted(&summary["counters"]) => wrong("no quirk has acted".to_owned()),
             _ => Ok(()),
+        }
+    }
+}
+
+/// Exports the history of a run to a file beside its scenario, and checks that.
+fn check_export(scenario: &Path, seed: u64, name: &str) -> Ended {
+    let history = scenario.with_file_name(name);
+    dst(&format!("export {} {seed} --force --history {}", scenario.display(), history.display())).expect(Exit::Passed);
+    dst(&format!("check-history {}", history.display()))
+}
+
+#[test]
+fn an_exported_history_has_the_verdict_of_its_run() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("row.toml");
+    let stalls = Row { quirks: vec!["watch-stalls".to_owned()], from: Some("150".to_owned()), ..Row::default() };
+    for (row, exit) in [(Row::default(), Exit::Passed), (stalls, Exit::BugFound)] {
+        fs::write(&path, row.scenario("program", "register-watch").to_string()).unwrap();
+        dst(&format!("replay {} 1", path.display())).expect(exit);
+        for name in ["history.edn", "history.jsonl"] {
+            check_export(&path, 1, name).expect(exit);
         }
     }
 }

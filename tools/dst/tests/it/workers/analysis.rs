@@ -3,11 +3,12 @@
 use nix::sys::signal::Signal;
 
 use super::{dst, scenarios};
+use crate::dst::assert_has;
 
 #[test]
-fn a_run_that_aborts_is_bad_input() {
+fn a_run_that_aborts_cannot_be_searched() {
     let directory = scenarios(&[("s", "seeds = { abort = [1] }")]);
-    for command in ["explain", "export --history e.jsonl", "shrink", "explain --likelihood --text"] {
+    for command in ["export --history e.jsonl", "shrink", "explain --likelihood --text"] {
         let ended = dst(&directory, &format!("{command} s.toml 1")).end().expect(2);
         assert!(ended.err.concat().contains("the run did not finish"), "{command}: {:?}", ended.err);
     }
@@ -28,4 +29,26 @@ fn an_interrupted_shrink_writes_the_best_scenario_so_far() {
     assert!(!text.contains("[[fault]]") && !text.contains("Failure rate"), "{text}");
     let replay = text.lines().find_map(|line| line.strip_prefix("# Replay it: cargo dst ")).unwrap();
     assert!(dst(&directory, replay).end().expect(1).out.contains("FAIL linearizable"));
+}
+
+#[test]
+fn a_run_that_aborts_or_hangs_is_explained_and_exported_up_to_there() {
+    let directory = scenarios(&[("s", "seeds = { abort = [1], hang = [2] }")]);
+    for (run, signature) in [("s.toml 1", "process:abort"), ("s.toml 2 --timeout 200ms", "process:hang")] {
+        let story = dst(&directory, &format!("explain {run} --text")).end().expect(0).out;
+        assert_has(&story, &[signature, "client-0"]);
+        dst(&directory, &format!("export {run} --force --perfetto run.json")).end().expect(0);
+        assert_has(&std::fs::read_to_string(directory.path().join("run.json")).unwrap(), &["Write"]);
+    }
+}
+
+#[test]
+fn an_interrupted_run_is_traced_and_explained_up_to_there() {
+    let directory = scenarios(&[("s", "seeds = { hang = [1] }")]);
+    for (command, code, text) in [("replay --kind op", 4, "invoke Write"), ("explain --text", 0, "client-0")] {
+        let mut running = dst(&directory, &format!("{command} s.toml 1 --timeout 1h"));
+        running.wait_for("about to misbehave with seed 1");
+        running.signal(Signal::SIGINT);
+        assert_has(&running.end().expect(code).out, &["interrupted", text]);
+    }
 }

@@ -40,7 +40,7 @@ fn a_race_between_two_plain_stores_needs_memory_breakpoints_and_shrinks_to_one_o
     subject.dst(&format!("shrink {scenario} {seed} -o small.toml"), 0);
     assert_has(&subject.dst("explain small.toml --text", 0), &["was preempted for", " in publish"]);
     subject.edit(scenario, "memory_breakpoints", "0");
-    subject.dst(&format!("replay edited.toml {seed}"), 0);
+    assert_has(&subject.dst(&format!("replay edited.toml {seed}"), 4), &["PASS", "NOT THE SAME RUN"]);
     subject.dst(&format!("sweep edited.toml --seeds {:?}", seeds::sample(10, 200)), 0);
 }
 
@@ -65,7 +65,7 @@ fn a_deadlock_beside_a_ticker_names_the_holders_and_does_not_end_the_other_seeds
 
 #[test]
 fn a_long_wait_for_a_thread_that_works_is_no_deadlock() {
-    assert_has(&Subject::new().dst("test --seeds 1 -- ./subject waits", 0), &["1 passed", "excused: 1 long-wait"]);
+    assert_has(&Subject::new().dst("test --seeds 1 --json -- ./subject waits", 0), &[r#""long-wait":1"#]);
 }
 
 #[test]
@@ -79,7 +79,7 @@ fn a_failure_that_needs_a_stall_is_a_warning_with_the_shortest_one() {
     let (scenario, seed) = failed_run(&printed);
     assert_has(&subject.dst(&format!("replay {scenario} {seed}"), 1), &["Assertion"]);
     subject.edit(scenario, "stall", "'150ms'");
-    subject.dst(&format!("replay edited.toml {seed}"), 0);
+    assert_has(&subject.dst(&format!("replay edited.toml {seed}"), 4), &["PASS", "NOT THE SAME RUN"]);
     assert_has(&subject.dst("test --seeds 60 --strict -- ./subject hopes", 1), &["1 failed", "stalls for "]);
 }
 
@@ -92,7 +92,7 @@ fn a_long_stall_of_one_seed_does_not_excuse_a_short_one_of_another() {
         parts.iter().all(|part| String::from_utf8_lossy(&printed).contains(part))
     };
     seeds::find("a failure after a warning", 100, |seed| {
-        let is_warned = prints(10 * seed, 10, ["ok, with warnings", "long-stall"]);
+        let is_warned = prints(10 * seed, 10, ["ok, with warnings", "stalls for "]);
         (is_warned && prints(10 * seed, 20, ["1 failed", "stalls for "])).then_some(())
     });
 }

@@ -38,7 +38,7 @@ fn costs_one_seed(params: &str, flags: &str, signature: &str) -> Value {
         let failure = &summary["failures"][0];
         assert_eq!(failure["signature"], signature, "{failure}");
         assert_eq!(failure["seed"], 3);
-        assert_eq!(failure["replay"], "cargo dst replay ./s.toml 3");
+        assert!(failure["replay"].as_str().unwrap().starts_with("cargo dst replay ./s.toml 3"), "{failure}");
         assert_eq!(summary["complete"], true);
         assert_eq!(summary["interrupted"], false);
         assert_eq!(summary["harness_failures"], 0);

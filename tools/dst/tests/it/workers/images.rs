@@ -85,7 +85,7 @@ impl Project {
     pub(super) fn dst(&self, line: &str) -> Ended {
         let mut command = Command::new(program());
         command.env("PATH", format!("{}:{}", self.path("bin").display(), std::env::var("PATH").unwrap()));
-        command.env("XDG_CACHE_HOME", self.path("cache"));
+        command.env("XDG_CACHE_HOME", self.path("cache")).env("DST_STORE", "");
         launch(command, &self.0, line, "").end()
     }
 
@@ -281,8 +281,7 @@ fn a_failure_names_its_image_and_replays_without_it_or_with_another_cache() {
     });
     let summary = project.dst("sweep s.toml --seeds 1 --json --bundles out").expect(1).summary();
     let bundle = summary["failures"][0]["bundle"].as_str().unwrap();
-    let listed: Value = serde_json::from_slice(&fs::read(project.path(bundle).join("programs.json")).unwrap()).unwrap();
-    assert_eq!([&summary["images"]["./layout"], &listed["images"]["./layout"]], [&manifest["config"]["digest"]; 2]);
+    assert_eq!(summary["images"]["./layout"], manifest["config"]["digest"]);
 
     project.shell("rm -r cache layout");
     let world =
@@ -291,5 +290,16 @@ fn a_failure_names_its_image_and_replays_without_it_or_with_another_cache() {
 
     other.write("frozen.toml", fs::read(project.path(bundle).join("frozen.toml")).unwrap());
     other.image(shell("exit 3"), &[]);
-    other.dst("replay frozen.toml").expect(1).says("the first input that differs is `image ./layout` (was sha256:");
+    other.dst("replay frozen.toml").expect(1).says("`image ./layout` was sha256:");
+}
+
+#[test]
+fn a_damaged_image_in_the_cache_is_unpacked_again() {
+    let project = Project::new();
+    project.image(shell("echo it $(cat a)"), &[layer(&[("a", "runs")])]);
+    project.scenario("./layout", "").prints("it runs");
+    for damage in ["rm -f a; printf ruin >a", "rm -f a"] {
+        project.shell(&format!("cd cache/seedbed/images/*/rootfs; {damage}"));
+        project.prints("it runs");
+    }
 }

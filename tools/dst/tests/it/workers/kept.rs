@@ -22,15 +22,16 @@ fn a_kept_run_that_dies_fails_and_the_others_are_checked() {
 }
 
 #[test]
-fn a_run_that_dies_is_not_kept() {
+fn a_run_that_dies_can_be_kept_but_not_frozen() {
     let directory = scenarios(&[("s", "seeds = { abort = [2] }")]);
-    let ended = dst(&directory, "replay s.toml 2 --keep kept.toml").end().expect(1);
-    assert!(ended.err.iter().any(|line| line.contains("is not kept")), "{:?}", ended.err);
-    assert!(!directory.path().join("kept.toml").exists());
+    let ended = dst(&directory, "replay s.toml 2 --freeze --keep kept.toml").end().expect(1);
+    assert!(ended.err.concat().contains("nothing to freeze"), "{:?}", ended.err);
+    dst(&directory, "replay s.toml 2 --keep kept.toml").end().expect(1);
+    assert_eq!(dst(&directory, "replay kept.toml").end().expect(1).err, ["about to misbehave with seed 2"]);
 }
 
 #[test]
-fn a_run_that_dies_when_it_is_made_again_costs_its_trace_alone() {
+fn a_run_that_dies_when_it_is_made_again_keeps_its_trace_up_to_there() {
     let directory = scenarios(&[("s", "seeds = { panic = [1], panic-then-abort = [2], exit = [3] }")]);
     let ended = sweep(&directory, "--seeds 4 --json --jobs 1 --bundles bugs").end().expect(3);
     let summary = ended.summary();
@@ -56,9 +57,9 @@ fn a_run_that_dies_when_it_is_made_again_costs_its_trace_alone() {
     ];
     assert_eq!(all, expected);
     let (some, readme) = files("only after other runs");
-    assert_eq!(some, [".dst-bundle", "README.md", "scenario.toml"]);
-    assert!(readme.contains("The run could not be repeated: the worker died"), "{readme}");
-    assert!(ended.err.iter().any(|line| line.contains("could not be repeated")), "{:?}", ended.err);
+    assert_eq!(some, [".dst-bundle", "README.md", "report.json", "run.html", "scenario.toml", "trace.txt"]);
+    assert!(readme.contains("when it was repeated the run failed with `process:abort"), "{readme}");
+    assert!(ended.err.iter().any(|line| line.contains("when it was repeated")), "{:?}", ended.err);
     assert_eq!(fs::read_dir(directory.path().join("bugs")).unwrap().count(), 3, "nothing is left beside the bundles");
 }
 

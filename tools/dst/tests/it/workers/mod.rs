@@ -34,6 +34,8 @@ mod programs;
 mod races;
 mod resumption;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod saved;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod shipping;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod start;
@@ -51,7 +53,7 @@ mod trends;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::sync::{Arc, Once};
@@ -62,6 +64,15 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 use tempfile::TempDir;
+
+/// The store of the tests that need none of their own, in place of the user's.
+const STORE: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/store");
+
+/// The copy of a file with this name in a bundle, a store or the directory of a sweep.
+fn copy_in(directory: &Path, name: &str) -> Option<PathBuf> {
+    let entries = fs::read_dir(directory.join("files")).unwrap();
+    entries.map(|entry| entry.unwrap().path().join(name)).find(|copy| copy.exists())
+}
 
 /// A directory with a scenario `NAME.toml` for each pair of a name and the parameters of its system.
 fn scenarios(all: &[(&str, &str)]) -> TempDir {
@@ -143,6 +154,9 @@ fn reset_signals_of_children() {
 /// Starts the program of `command` with these arguments after those that it has.
 fn launch(mut command: Command, directory: &TempDir, line: &str, workers: &str) -> Sweep {
     reset_signals_of_children();
+    if command.get_envs().all(|(name, _)| name != "DST_STORE") {
+        command.env("DST_STORE", STORE);
+    }
     let mut child = command
         .args(line.split_whitespace())
         .current_dir(directory.path())

@@ -36,7 +36,7 @@ const FILES: [(&str, Again); 20] = [
     ("test --seeds 1 --junit OUT -- /bin/true", Replaces),
     ("shrink panics.toml 1 --shrink-runs 1 -o OUT", Refuses),
     ("replay calm.toml 0 --keep OUT", Refuses),
-    ("replay calm.toml 0 --freeze OUT", Refuses),
+    ("replay calm.toml 0 --freeze --keep OUT", Refuses),
     ("export calm.toml 0 --pcap OUT", Refuses),
     ("export calm.toml 0 --perfetto OUT", Refuses),
     ("export calm.toml 0 --history OUT", Refuses),

@@ -8,7 +8,7 @@ use std::process::Command;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{Ended, example, launch, with_enough_time};
+use super::{Ended, copy_in, example, launch, with_enough_time};
 use crate::browser::Browser;
 
 const SOURCE: &str = include_str!("../../program/ticker.rs");
@@ -65,6 +65,7 @@ impl Project {
     fn run(&self, mut command: Command, line: &str) -> Ended {
         // The projects of parallel tests must not share a target directory.
         command.env("CARGO_TARGET_DIR", self.path("target"));
+        command.env("DST_STORE", self.path("store"));
         launch(command, &self.0, line, "").end()
     }
 
@@ -87,7 +88,7 @@ impl Project {
 }
 
 impl Ended {
-    fn times_said(&self, text: &str) -> usize {
+    pub(super) fn times_said(&self, text: &str) -> usize {
         self.err.iter().filter(|line| line.contains(text)).count()
     }
 
@@ -98,7 +99,7 @@ impl Ended {
     }
 
     #[track_caller]
-    fn prints(self, text: &str) -> Ended {
+    pub(super) fn prints(self, text: &str) -> Ended {
         assert!(self.out.contains(text), "expected `{text}` in:\n{}\n{}", self.out, self.err.join("\n"));
         self
     }
@@ -153,29 +154,30 @@ fn a_bundle_repeats_its_run_whatever_becomes_of_the_program() {
     let kept: Value = serde_json::from_str(&project.read(&format!("{bundle}/report.json"))).unwrap();
     // The program has listed this file, and has read only its neighbour.
     let listed = format!("{}/tests/program/ticker.rs", env!("CARGO_MANIFEST_DIR"));
-    assert!(!project.path(format!("{bundle}/root{listed}")).exists() && kept["host_files"][&listed].is_null());
+    assert!(copy_in(&project.path(&bundle), "ticker.rs").is_none() && kept["host_files"][&listed].is_null());
     assert!(project.read(&format!("{bundle}/trace.txt")).contains("stdout: 2 files"));
     project.change_program();
     let current = project.dst(&format!("replay {bundle}/frozen.toml --json --current-build")).expect(1);
     assert_ne!(current.world(), kept["world"]);
-    let current = current.says("these files differ").says("debug/ticker");
+    let current = current.says("NOT THE SAME RUN").says("debug/ticker");
     assert_eq!(current.times_said("libc.so"), 0);
     project.dst(&format!("explain {bundle} --text --current-build")).expect(0).prints("tock 4");
 
-    for directory in ["program", "target"] {
+    for directory in ["program", "target", "store"] {
         fs::remove_dir_all(project.path(directory)).unwrap();
     }
     fs::rename(project.path(bundle), project.path("moved")).unwrap();
     let again = project.dst("replay moved/frozen.toml --json").expect(1);
-    assert_eq!((again.world(), again.times_said("differ")), (kept["world"].clone(), 0));
+    assert_eq!((again.world(), again.times_said("NOT THE SAME RUN")), (kept["world"].clone(), 0));
+    project.dst("replay moved").expect(1).prints(kept["digest"].as_str().unwrap());
     project.dst("replay moved/minimal.toml").expect(1).prints("program:ticker:exit-3");
     project.dst("shrink moved --shrink-runs 3").expect(0);
     project.dst("explain moved --text").expect(0).prints("tick 4");
 
-    let greeting = format!("moved/root{}/tests/program/greeting", env!("CARGO_MANIFEST_DIR"));
-    project.write(&greeting, "good day\n");
-    project.dst("replay moved/frozen.toml --trace").expect(1).says(&greeting).prints("stdout: good day");
-    fs::remove_file(project.path(&greeting)).unwrap();
+    let greeting = copy_in(&project.path("moved"), "greeting").unwrap();
+    fs::write(&greeting, "good day\n").unwrap();
+    project.dst("replay moved").expect(2).says("greeting`: expected the hash");
+    fs::remove_file(&greeting).unwrap();
     project.dst("replay moved/frozen.toml").expect(2).says("is damaged");
 }
 
@@ -186,13 +188,10 @@ fn bundles_share_their_copies_with_each_other_but_not_with_the_host() {
     fs::rename(project.path(&bundle), project.path("out/other")).unwrap();
     // A shard leaves earlier bundles in place.
     project.bundle("--no-shrink --shard slice:1/1");
-    let manifest: Value = serde_json::from_str(&project.read("out/other/programs.json")).unwrap();
-    let files = manifest["files"].as_object().unwrap();
-    assert!(files.keys().any(|path| path.contains("libc.so")), "{manifest}");
-    for path in files.keys().filter(|path| Path::new(path).is_file()) {
-        let inode = |root: &str| fs::metadata(project.path(format!("{root}{path}"))).unwrap().ino();
-        assert_eq!(inode("out/other/root"), inode(&format!("{bundle}/root")), "{path}");
-        assert_ne!(inode("out/other/root"), inode(""), "{path}");
+    for name in ["libc.so.6", "ticker"] {
+        let copy = |bundle: &str| copy_in(&project.path(bundle), name).unwrap().metadata().unwrap();
+        assert_eq!(copy("out/other").ino(), copy(&bundle).ino(), "{name}");
+        assert_eq!(copy(&bundle).nlink(), 2, "{name}");
     }
 }
 
@@ -339,10 +338,10 @@ fn a_bundle_keeps_what_a_script_starts_and_names_another_dst() {
 
     let frozen = format!("{bundle}/frozen.toml");
     project.write(&frozen, &project.read(&frozen).replace("\ndst = \"", "\ndst = \"other "));
-    assert_eq!(project.dst(&format!("replay {frozen}")).expect(1).times_said("differs"), 0);
+    assert_eq!(project.dst(&format!("replay {frozen}")).expect(1).times_said("NOT THE SAME RUN"), 0);
     project.write(&frozen, &project.read(&frozen).replace("frozen = \"", "frozen = \"0"));
-    project.dst(&format!("replay {frozen}")).expect(1).says("first input that differs is `dst` (was other ");
-    project.dst(&format!("explain {bundle} --text")).expect(2).says("`dst` (was other ");
+    project.dst(&format!("replay {frozen}")).expect(1).says("`dst` is another build");
+    project.dst(&format!("explain {frozen} --text")).expect(4).says("(was other ");
 }
 
 #[test]
@@ -358,17 +357,22 @@ fn a_replay_that_diverges_names_the_first_input_that_differs() {
     for name in ["a", "b", "z"] {
         write(name, "old\n");
     }
-    project.dst("replay s.toml 1 --freeze frozen.toml").expect(1);
+    project.dst("replay s.toml 1 --freeze --keep frozen.toml").expect(1);
     project.dst("replay s.toml 1 --keep kept.toml").expect(1);
-    let first = |name| format!("the first input that differs is `{}/{name}`", project.path("program").display());
-
     write("a", "longer\n");
     write("b", "longer\n");
-    project.dst("replay frozen.toml").expect(1).says(&first("b")).says("program/a` (was ");
+    project.dst("replay frozen.toml --current-build").expect(1).says("program/b` has other contents");
+    for name in ["a", "b"] {
+        write(name, "old\n");
+    }
     fs::remove_file(project.path("program/z")).unwrap();
-    project.dst("replay kept.toml --keep again.toml").expect(1).says(&format!("{} (is missing)", first("z")));
+    project.dst("replay kept.toml --current-build --keep again.toml").expect(1).says("program/z` is missing");
     write("z", "back\n");
-    project.dst("replay again.toml").expect(1).says(&format!("{} (is new)", first("z")));
+    project.dst("replay again.toml --current-build").expect(1).says("program/z` is new");
+
+    // On another host, only the hashes in the file are known.
+    fs::remove_dir_all(project.path("store")).unwrap();
+    project.dst("replay kept.toml").expect(1).says("NOT THE SAME RUN").says("`./program/z` has other contents");
 }
 
 #[test]
@@ -397,7 +401,7 @@ fn a_frozen_run_kills_the_same_process_and_a_fault_without_a_victim_is_skipped()
     "#;
     project.write("kill.toml", scenario);
     let victims = [0, 1, 2, 3].map(|seed| {
-        let run = project.dst(&format!("replay kill.toml {seed} --json --freeze {seed}.toml")).expect(1);
+        let run = project.dst(&format!("replay kill.toml {seed} --json --freeze --keep {seed}.toml")).expect(1);
         assert_eq!(project.dst(&format!("replay {seed}.toml --json")).world(), run.world());
         let log = project.dst(&format!("replay {seed}.toml --kind log")).out;
         log.split_once("stdout: ").unwrap().1.chars().next()

@@ -5,7 +5,7 @@ use std::fs;
 use tempfile::TempDir;
 
 use super::clusters::{SBATCH, says_once, sweep_directory, with};
-use super::{Ended, dst};
+use super::{Ended, copy_in, dst};
 
 const SLURM: &str = "sweep . --seeds 12 --on slurm --tasks 2 --results results --json";
 
@@ -77,9 +77,7 @@ fn a_printed_job_has_the_libraries_and_a_shard_refuses_a_changed_one() {
     let sweep = sweep_directory(&directory);
     let resume = |shard| dst(&directory, &format!("resume {} {shard}", sweep.display())).end();
     resume(1).expect(0);
-    let list: serde_json::Value = serde_json::from_slice(&fs::read(sweep.join("programs.json")).unwrap()).unwrap();
-    let library = list["files"].as_object().unwrap().keys().find(|path| path.ends_with("libc.so.6")).unwrap();
-    fs::write(format!("{}/root{library}", sweep.display()), "another").unwrap();
+    fs::write(copy_in(&sweep, "libc.so.6").unwrap(), "another").unwrap();
     says_once(&resume(2).expect(2), "libc.so.6`: expected the hash");
     dst(&directory, print).end().expect(0);
     resume(2).expect(0);
@@ -105,8 +103,8 @@ fn of_a_large_mount_only_the_files_that_are_read_are_copied() {
     fs::create_dir_all(&deep).unwrap();
     (0..3000).for_each(|name| fs::write(deep.join(name.to_string()), "").unwrap());
     assert_eq!(on_slurm(&directory, SLURM, "rm -r app", "").expect(0).summary()["passed"], 12);
-    let copies = sweep_directory(&directory).join("root/app");
-    assert_eq!(["word", "large"].map(|name| copies.join(name).exists()), [true, false]);
+    let copies = sweep_directory(&directory);
+    assert_eq!(["word", "large"].map(|name| copy_in(&copies, name).is_some()), [true, false]);
 }
 
 #[test]
@@ -114,7 +112,8 @@ fn a_bug_of_a_shard_must_repeat_on_this_host() {
     let directory = project("grep -q good /app/word && sleep 0.5 && exit 3; exec sleep 99", "app");
     let summary = on_slurm(&directory, &format!("{SLURM} --bundles bugs"), "", "").expect(1).summary();
     assert_eq!(summary["failures"][0]["repeats"], true);
-    assert!(directory.path().join(summary["failures"][0]["bundle"].as_str().unwrap()).join("root/app/word").exists());
+    let bundle = directory.path().join(summary["failures"][0]["bundle"].as_str().unwrap());
+    assert!(copy_in(&bundle, "word").is_some());
 
     let directory = project("sleep 0.5; [ -e /app/late ] || exit 3; exec sleep 99", "app");
     let summary = on_slurm(&directory, SLURM, "", "touch app/late").expect(3).summary();
@@ -133,15 +132,14 @@ fn a_sweep_does_not_go_on_with_other_files() {
 
 #[test]
 fn nothing_is_submitted_if_the_programs_cannot_reach_the_shards() {
-    for (script, mount, error) in [
-        (GREPS, "none", "cannot mount `none`"),
-        ("exec sleep 99", "app/../..", "expected a mount within the working directory"),
-        // The copy of this mount is in the same directory as those of the libraries.
-        ("ls /app; exec sleep 99", "lib", "runs differently with the copies"),
-    ] {
-        let directory = project(script, mount);
-        fs::create_dir(directory.path().join("lib")).unwrap();
-        says_once(&on_slurm(&directory, SLURM, "", "").expect(2), error);
-        assert_eq!(submissions(&directory), 0);
-    }
+    let directory = project(GREPS, "none");
+    says_once(&on_slurm(&directory, SLURM, "", "").expect(2), "cannot mount `none`");
+    assert_eq!(submissions(&directory), 0);
+}
+
+#[test]
+fn a_relative_mount_is_kept_apart_from_the_directory_of_the_host_with_its_name() {
+    let directory = project("ls /app; exec sleep 99", "lib");
+    fs::create_dir(directory.path().join("lib")).unwrap();
+    on_slurm(&directory, SLURM, "", "").expect(0);
 }

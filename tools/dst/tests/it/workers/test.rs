@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use super::{is_alive, program, reset_signals_of_children, with_enough_time};
+use super::{STORE, copy_in, is_alive, program, reset_signals_of_children, with_enough_time};
 use crate::dst::assert_has;
 
 const SUITE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/suite");
@@ -23,7 +23,7 @@ fn dst(line: &str, code: i32) -> String {
 pub(super) fn command(line: &str) -> Command {
     reset_signals_of_children();
     let mut command = Command::new(program());
-    command.args(line.split(' ')).current_dir(SUITE).env("SECRET", "1");
+    command.args(line.split(' ')).current_dir(SUITE).env("SECRET", "1").env("DST_STORE", STORE);
     command.env_remove("RUSTFLAGS").env_remove("CARGO_TARGET_DIR").env_remove("TOKEN");
     command
 }
@@ -155,8 +155,8 @@ fn a_bundle_has_no_file_that_was_only_listed() {
     let (out, printed) = (tempfile::tempdir().unwrap(), dst("test lists_its_package --seeds 1 -- --ignored", 1));
     dst(&format!("sweep {} --seeds 1 --no-shrink --bundles {}", failed_run(&printed).0, out.path().display()), 1);
     let bundle = fs::read_dir(out.path()).unwrap().next().unwrap().unwrap().path();
-    let kept = |name: &str| fs::exists(format!("{}/root{SUITE}/{name}", bundle.display())).unwrap();
-    assert_eq!((kept("data/greeting"), kept("Cargo.toml")), (true, false));
+    let kept = |name: &str| copy_in(&bundle, name).is_some();
+    assert_eq!((kept("greeting"), kept("Cargo.toml")), (true, false));
     let report: serde_json::Value = serde_json::from_slice(&fs::read(bundle.join("report.json")).unwrap()).unwrap();
     let replayed = dst(&format!("replay {}/frozen.toml --verbose", bundle.display()), 1);
     assert_has(&replayed, &["bytes, and hello", report["world"].as_str().unwrap()]);
@@ -206,7 +206,9 @@ fn no_process_of_a_run_on_the_host_survives() {
         let daemon = take_daemon();
         assert!(is_alive(daemon));
         kill(Pid::from_raw(sign * child.id() as i32), signal).unwrap();
-        assert_eq!(child.wait().unwrap().signal(), Some(signal as i32));
+        let status = child.wait().unwrap();
+        assert!(!status.success());
+        assert_eq!(status.signal().is_some(), signal == Signal::SIGKILL);
         assert!(signal == Signal::SIGKILL || !is_alive(daemon), "{signal}");
         wait_until("the daemon has survived", &|| !is_alive(daemon));
     }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use check::sort;
-use seedbed::Failure;
+
 use seedbed::trace::{Kind, Payload, Record};
 
 use super::calls::{self, Call};
@@ -40,7 +40,7 @@ impl<'f> Application<'f> {
     pub(super) fn of(facts: &'f Facts<'f>) -> Option<Application<'f>> {
         let calls = facts.run.has_suite.then(|| calls::of(&facts.run.records[..facts.at]))?;
         let last_execution = facts.events(exchange::is_invocation).next()?;
-        let assertion = facts.failure.facts.assertion.as_ref().unwrap_or(&facts.failure.explanation);
+        let assertion = facts.failure.mentions.assertion.as_ref().unwrap_or(&facts.failure.explanation);
         let clues = Clues::of(assertion, &calls, last_execution);
         let first_fault = facts.faults().next().map_or(facts.at, |fault| fault.event);
         let interactions = interactions::of(facts, &calls);

@@ -59,7 +59,7 @@ fn implied(facts: &Facts<'_>) -> Vec<usize> {
         return stuck.into_iter().take(2).collect();
     }
 
-    let is_named = |at: u64| failure.facts.times_ns.contains(&at);
+    let is_named = |at: u64| failure.mentions.times_ns.contains(&at);
     let mut named = latest(&|line| line.ended_ns.is_some_and(is_named));
     named.truncate(MAX_CITED);
     if named.is_empty() {

@@ -69,7 +69,7 @@ pub(super) fn of_suspects(facts: &Facts<'_>) -> Vec<Group> {
     let Some(failing) = facts.node else {
         return varied(facts, facts.events(|record| record.kind != Kind::Send && is_step(facts, record)), 1);
     };
-    let named = facts.run.nodes.iter().filter(|node| *node != failing && facts.failure.facts.nodes.contains(node));
+    let named = facts.run.nodes.iter().filter(|node| *node != failing && facts.failure.mentions.nodes.contains(node));
     // If a client has got a wrong result, the story has its operations already, and the suspect is the server that
     // answered.
     let nodes = match facts.cited.first() {

@@ -30,7 +30,7 @@ impl<'a> Subjects<'a> {
         let (records, explanation) = (&facts.run.records, &facts.failure.explanation);
         let keys = facts.cited.iter().filter_map(|&op| facts.history[op].key.as_ref()?.as_str());
         let mut subjects = Subjects { strings: keys.collect(), ..Subjects::default() };
-        subjects.strings.extend(facts.failure.facts.keys.iter().map(String::as_str));
+        subjects.strings.extend(facts.failure.mentions.keys.iter().map(String::as_str));
         let words = BTreeSet::from_iter(explanation.split(|c: char| !c.is_alphanumeric() && !"-_/".contains(c)));
         // The explanation may also name a source file, which no disk has.
         let is_file = |name: &str| facts.events(|it| it.kind == Kind::Disk && it.text.contains(name)).next().is_some();

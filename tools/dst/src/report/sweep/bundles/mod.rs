@@ -15,21 +15,20 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use seedbed::Report;
+use seedbed::scenario::Replay;
 use tempfile::TempDir;
 use twox_hash::XxHash3_64;
 
 use crate::analysis::failing::FailingRun;
 use crate::analysis::shrink;
 use crate::base::{output, text};
-use crate::catalog::bundled;
+use crate::catalog::inputs::{self, Inputs};
+use crate::catalog::saved::store::{self, Key};
+use crate::catalog::saved::{self, SavedRun};
 use crate::exec::batch::Batch;
 use crate::exec::subject::Subject;
-use crate::exec::worker::Run;
-use crate::exec::worker::remote::Remote;
-use crate::exec::worker::task::Task;
-use crate::report::bundle::{self, DETAILS, FILES, MINIMAL, PAGE};
+use crate::report::bundle::{self, DETAILS, FROZEN, MINIMAL, PAGE, SCENARIO};
 use crate::report::markup::{block, code};
-use crate::report::partial;
 use crate::report::shrink::Output;
 use crate::sweep::bugs::bugs_of;
 use crate::sweep::failure::Failure;
@@ -38,6 +37,8 @@ use directory::{Version, beside, bundles_in, replace, version_of};
 
 /// The most letters of a signature that go into a directory's name.
 const LONGEST_SLUG: usize = 60;
+
+const PARTIAL: &str = "The run terminates its process or exceeds a limit: its trace and its history are partial.";
 
 /// Where the bundles go.
 pub(crate) struct Bundles {
@@ -100,10 +101,23 @@ impl Bundles {
         batch: &Batch,
         may_shrink: bool,
     ) -> Result<Option<String>> {
+        // The bundles themselves may have changed a directory that the run lists.
+        let key =
+            Key::of_name(failure.scenario.as_ref(), failure.seed, failure.record.digest.as_deref().unwrap_or_default());
+        store::with_inputs_of(&key, &*batch.observer, || self.shrink_and_write(failure, subject, batch, may_shrink))
+    }
+
+    fn shrink_and_write(
+        &self,
+        failure: &mut Failure,
+        subject: &Subject<'_>,
+        batch: &Batch,
+        may_shrink: bool,
+    ) -> Result<Option<String>> {
         let place = self.directory.join(name(failure));
         let mut shrunk = None;
         if self.shrinks && may_shrink && failure.shrink().is_some() {
-            match minimal(subject, failure.seed, batch, &place.join(MINIMAL)) {
+            match minimal(subject, failure, batch, &place.join(MINIMAL)) {
                 Ok(found) => shrunk = Some(found),
                 Err(why) => batch.observer.say(&format!("not shrunk: {why:#}\n")),
             }
@@ -111,7 +125,7 @@ impl Bundles {
         let (minimal_scenario, replay) = shrunk.unzip();
         failure.minimal = replay;
 
-        let written = bundle(&self.directory, &place, failure, subject, batch, minimal_scenario.as_deref());
+        let written = bundle(&self.directory, &place, failure, subject, batch, minimal_scenario.as_ref());
         if written.is_err() || batch.stop.is_interrupted() {
             // The summary must not offer a command for a file that was not written.
             failure.minimal = None;
@@ -137,10 +151,10 @@ impl Bundles {
             return Ok(());
         }
 
-        let new = begin(&self.directory, subject)?;
+        let new = begin(&self.directory, failure, subject)?;
         let note = "The sweep ended before it had written the files of the run.";
-        let has_run = false;
-        fs::write(new.path().join("README.md"), readme(failure, &place, new.path(), Some(note), has_run))?;
+
+        fs::write(new.path().join("README.md"), readme(failure, &place, new.path(), Some(note)))?;
         replace(new, &place, &self.directory)?;
         if let Some(batch) = batch
             && !failure.kind.ends_process()
@@ -158,19 +172,31 @@ fn subject_of<'t, 'a>(failure: &Failure, subjects: &'t [Subject<'a>]) -> Option<
     subjects.iter().find(|subject| subject.loaded.scenario.path() == failure.scenario)
 }
 
+/// The table `[replay]` of the files in a bundle.
+fn replay_table(failure: &Failure) -> Replay {
+    let mut replay = failure.record.clone();
+    replay.from.get_or_insert_with(|| saved::file::in_project(&failure.scenario));
+    replay
+}
+
 /// A new bundle with its scenario, under a temporary name.
-fn begin(out: &Path, subject: &Subject<'_>) -> io::Result<TempDir> {
+fn begin(out: &Path, failure: &Failure, subject: &Subject<'_>) -> io::Result<TempDir> {
     let new = beside(out)?;
-    fs::write(new.path().join("scenario.toml"), subject.loaded.scenario.source())?;
+    fs::write(
+        new.path().join(SCENARIO),
+        saved::file::with_replay(subject.loaded.scenario.source(), &replay_table(failure)),
+    )?;
     Ok(new)
 }
 
-/// Shrinks the run of `seed`. Returns the text for `file`, and its replay line.
-fn minimal(subject: &Subject<'_>, seed: u64, batch: &Batch, file: &Path) -> Result<(String, String)> {
-    let failing = FailingRun::of(&subject.task(), seed, batch)?;
+/// Shrinks the run of a failure. Returns the saved run for `file`, and its replay line.
+fn minimal(subject: &Subject<'_>, failure: &Failure, batch: &Batch, file: &Path) -> Result<(SavedRun, String)> {
+    let task = subject.task();
+    let failing = FailingRun::of(&task, failure.seed, batch)?;
+    let whole = SavedRun::new(&task.scenario, task.system, replay_table(failure), &failing.report);
     let (original, shrunk) = shrink::smallest(failing, subject, batch, None, None)?;
     let output = Output { subject, original: &original, shrunk: &shrunk, cpu: Duration::ZERO };
-    Ok((output.scenario(Some(file)), output.replay(Some(file))))
+    Ok((output.saved_run(whole, Some(file), batch)?, output.replay(Some(file))))
 }
 
 /// The name of a failure's directory: readable, and different for different failures.
@@ -191,70 +217,47 @@ fn bundle(
     failure: &Failure,
     subject: &Subject<'_>,
     batch: &Batch,
-    minimal: Option<&str>,
+    minimal: Option<&SavedRun>,
 ) -> Result<Option<String>> {
-    let new = begin(out, subject)?;
+    let new = begin(out, failure, subject)?;
     let directory = new.path();
     if let Some(minimal) = minimal {
-        fs::write(directory.join(MINIMAL), minimal)?;
+        fs::write(directory.join(MINIMAL), saved::file::text(minimal))?;
     }
     // The files of the run go to a temporary directory first, so that a bundle never has only some of them.
     let run = beside(directory)?;
-    let tasks = [subject.task()];
-    let runners = batch.runners(&tasks)?;
-    let worker = runners.remote(&batch.stop);
-    let seed = failure.seed;
-    let (note, has_run) = if failure.kind.ends_process() {
-        let note = match worker {
-            Some(mut worker) => {
-                worker.write_partial(Run { scenario: 0, seed }, run.path());
-                "The run terminates its process or exceeds a limit: its trace and its history are partial."
+    let task = subject.task();
+    let note = match bundle::write(&task, &replay_table(failure), run.path(), batch) {
+        _ if batch.stop.is_interrupted() => return Ok(None),
+        Err(error) => Some(format!("The run could not be repeated: {error:#}")),
+        Ok(report) => {
+            for file in fs::read_dir(run.path())? {
+                let file = file?;
+                fs::rename(file.path(), directory.join(file.file_name()))?;
             }
-            None => {
-                "The run terminates its process or exceeds a limit, so it was not repeated here: there is no trace, no \
-                 history and no frozen run."
-            }
-        };
-        for file in partial::FILES {
-            if run.path().join(file).exists() {
-                fs::rename(run.path().join(file), directory.join(file))?;
-            }
-        }
-        (Some(note.to_owned()), false)
-    } else {
-        match write_run(worker, &tasks[0], seed, run.path()) {
-            Err(_) if batch.stop.is_interrupted() => return Ok(None),
-            Err(error) => (Some(format!("The run could not be repeated: {error}")), false),
-            Ok(report) => {
-                for file in FILES {
-                    fs::rename(run.path().join(file), directory.join(file))?;
-                }
-                if run.path().join(DETAILS).exists() {
-                    fs::rename(run.path().join(DETAILS), directory.join(DETAILS))?;
-                }
-                let others: Vec<PathBuf> = bundles_in(out);
-                let note = match bundled::write(directory, tasks[0].system, &report, &others) {
-                    Ok(()) => difference(failure, &report),
-                    Err(error) => Some(format!("The programs could not be stored: {error:#}.")),
-                };
-                (note, true)
+            match store_inputs(Inputs::of_run(task.system, &report), minimal, directory, out) {
+                Err(error) => Some(format!("The inputs could not be stored: {error:#}.")),
+                Ok(()) if failure.kind.ends_process() => Some(PARTIAL.to_owned()),
+                Ok(()) => difference(failure, &report),
             }
         }
     };
     drop(run);
 
-    fs::write(directory.join("README.md"), readme(failure, place, directory, note.as_deref(), has_run))?;
+    fs::write(directory.join("README.md"), readme(failure, place, directory, note.as_deref()))?;
     replace(new, place, out)?;
     // The note about a run that ends its process is expected, and is not an error of the sweep.
     Ok(if failure.kind.ends_process() { None } else { note })
 }
 
-/// Repeats a run and writes its files: in the worker, or without one in this process.
-fn write_run(worker: Option<Remote<'_>>, task: &Task<'_>, seed: u64, directory: &Path) -> Result<Box<Report>, String> {
-    match worker {
-        Some(mut worker) => worker.write_bundle(Run { scenario: 0, seed }, directory),
-        None => bundle::write(task, seed, directory).map(Box::new).map_err(|error| format!("{error:#}")),
+/// Copies the inputs of a run, and of its shrunk version, to a new bundle in `out`.
+fn store_inputs(inputs: Option<Inputs>, minimal: Option<&SavedRun>, bundle: &Path, out: &Path) -> Result<()> {
+    let Some(mut inputs) = inputs else { return Ok(()) };
+    if let Some(of_minimal) = minimal.and_then(|run| run.inputs.as_ref()) {
+        inputs.files.include(&of_minimal.files);
     }
+    inputs.copy_to(bundle, &bundles_in(out))?;
+    inputs.write(bundle)
 }
 
 /// Describes how the repeated run differs from the failure that the sweep has seen, if it does.
@@ -277,36 +280,33 @@ fn difference(failure: &Failure, report: &Report) -> Option<String> {
 }
 
 /// The README of a bundle whose files are still in `directory`, and will be moved to `place`.
-fn readme(failure: &Failure, place: &Path, directory: &Path, note: Option<&str>, has_run: bool) -> String {
+fn readme(failure: &Failure, place: &Path, directory: &Path, note: Option<&str>) -> String {
     let Failure { signature, system, scenario, seed, explanation, replay, .. } = failure;
     let mut text = format!("# {}\n\nSystem {system}, scenario {}, seed {seed}. ", code(signature), code(scenario));
     text += &format!("To replay it:\n\n{}\n", block("console", replay));
+    let quoted = text::quoted(&place.display().to_string());
+    let commands = format!("{0} replay {quoted}\n{0} retest {quoted}", text::dst());
+    text += &format!("To replay it on another machine, and to test a fix:\n\n{}\n", block("console", &commands));
     if let Some(note) = note {
         text += &format!("{note}\n\n");
     }
-    text += "| file | contents |\n|---|---|\n| `scenario.toml` | the scenario as it was run |\n";
+    text += "| file | contents |\n|---|---|\n| `scenario.toml` | the saved run: its scenario, seed and digest |\n";
     if let Some(minimal) = &failure.minimal {
         text += &format!("| `{MINIMAL}` | the smallest scenario with the same failure: `{minimal}` |\n");
     }
     let files = [
         ("trace.txt", "every event, one line each: time, node, kind"),
         ("history.jsonl", "the invocations and responses of clients, one operation per line"),
+        (PAGE, "an HTML page with the narrative of the failure, and every event with its causes"),
+        (FROZEN, "the run with all draws fixed"),
+        ("report.json", "verdict, digests, faults and counters"),
     ];
     for (file, what) in files.iter().filter(|(file, _)| directory.join(file).exists()) {
         text += &format!("| `{file}` | {what} |\n");
     }
-    if has_run {
-        text += &format!(
-            "| `{PAGE}` | an HTML page with the narrative of the failure, and every event with its causes |\n"
-        );
-        let frozen = text::quoted(&place.join("frozen.toml").display().to_string());
-        text += &format!("| `frozen.toml` | the run with all draws fixed: `{} replay {frozen}` |\n", text::dst());
-        text += "| `report.json` | verdict, digests, faults and counters |\n";
-    }
-    if directory.join(bundled::MANIFEST).exists() {
-        let what =
-            "the executables and libraries of the run, which the scenarios here use unless `--current-build` is given";
-        text += &format!("| `{}`, `{}/` | {what} |\n", bundled::MANIFEST, bundled::ROOT);
+    if directory.join(inputs::MANIFEST).exists() {
+        let what = "every file of the host that the run has read; **they may hold secrets**";
+        text += &format!("| `{}`, `{}/` | {what} |\n", inputs::MANIFEST, inputs::FILES);
     }
     if directory.join(DETAILS).exists() {
         text += &format!("| `{DETAILS}` | the linearizability violation, as JSON |\n");
@@ -359,6 +359,7 @@ mod tests {
             explanation,
             replay,
             is_later: false,
+            record: Replay::default(),
             repeats: false,
             file_systems: None,
             scenarios: BTreeMap::new(),

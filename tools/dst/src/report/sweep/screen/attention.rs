@@ -1,9 +1,11 @@
 //! The section "needs attention" of a sweep's summary, with the findings that do not fail the sweep.
 
 use owo_colors::OwoColorize;
+use seedbed::tally::Consequence;
 
 use crate::base::text::{clipped, count};
-use crate::sweep::summary::{Secondary, Summary, Unmet};
+use crate::sweep::drift::FurtherSeeds;
+use crate::sweep::summary::{Secondary, Summary};
 use crate::sweep::totals::MAX_HANGS;
 
 /// Without `--verbose`, a longer list is only counted.
@@ -54,7 +56,7 @@ pub(super) fn text(summary: &Summary, is_verbose: bool) -> String {
     if text.is_empty() { text } else { format!("{}{hint}\n{text}", "needs attention".yellow().bold()) }
 }
 
-fn topics(summary: &Summary) -> [Topic; 9] {
+fn topics(summary: &Summary) -> [Topic; 11] {
     let topic = |noun, what, items| Topic { noun, what, items, most: MAX_ITEMS, is_routine: false };
     let routine = |noun, what, items| Topic { is_routine: true, ..topic(noun, what, items) };
     let rows = || summary.scenarios.iter();
@@ -72,9 +74,13 @@ fn topics(summary: &Summary) -> [Topic; 9] {
     let declared = rows()
         .filter(|row| !row.is_mostly_vacuous)
         .filter_map(|row| Some(format!("{}: {} (counted as passed)", row.path, row.declared()?)));
-    let (too_short, not_met): (Vec<&Unmet>, Vec<&Unmet>) = summary.not_yet.iter().partition(|unmet| unmet.too_short);
-    let explained =
-        |all: Vec<&Unmet>| all.iter().map(|unmet| format!("{}: {}", unmet.scenario, unmet.explanation)).collect();
+    let explained = |consequence| {
+        let all = summary.not_yet.iter().filter(|unmet| unmet.shortfall.consequence == consequence);
+        all.map(|unmet| format!("{}: {}", unmet.scenario, unmet.shortfall.explanation)).collect()
+    };
+    let changed = summary.drifted.iter().filter(|drift| drift.further_seeds == FurtherSeeds::Passed);
+    let changed =
+        changed.map(|drift| format!("{}: {}; --refresh records the new run", drift.scenario, drift.explanation()));
     let slow_setups = rows().filter(|row| row.setup_seconds > (row.run_seconds / 2.0).max(SLOW_SETUPS_SECONDS));
     let slow_setups = slow_setups.map(|row| {
         let percent = (100.0 * row.setup_seconds / row.run_seconds).min(100.0);
@@ -86,13 +92,15 @@ fn topics(summary: &Summary) -> [Topic; 9] {
     let never = summary.never.iter().map(|never| format!("{}! {}  {}", never.kind, never.name, never.at));
 
     [
+        Topic { most: usize::MAX, ..topic("check", "never evaluated", explained(Consequence::UnevaluatedCheck)) },
+        topic("corpus entry", "whose runs have changed, and pass with further seeds; see --refresh", changed.collect()),
         topic("scenario", "abandoned, because runs did not end", abandoned.collect()),
         topic("scenario", "with some runs that tested nothing, which do not count", vacuous.collect()),
         topic("warning", "about the systems", warnings.collect()),
         topic("violation", "seen only after another one in the same run", later.collect()),
         routine("scenario", "with declared or known failures, which count as passed", declared.collect()),
-        routine("expectation", "not enforced: the sweep is too short", explained(too_short)),
-        topic("expectation", "of [expect.sweep] not met so far, and not enforced", explained(not_met)),
+        routine("expectation", "not enforced: the sweep is too short", explained(Consequence::TooFewRuns)),
+        topic("expectation", "of [expect.sweep] not met so far, and not enforced", explained(Consequence::NotEnforced)),
         topic("scenario", "whose setup takes most of the time, and could be shared", slow_setups.collect()),
         Topic { most: 0, ..routine("probe", "never held in any run", never.collect()) },
     ]

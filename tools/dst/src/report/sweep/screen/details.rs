@@ -6,13 +6,13 @@ use comfy_table::{Cell, Color};
 use owo_colors::OwoColorize;
 use seedbed::fault::Fault as Kind;
 use seedbed::scenario::{DECLARED, KNOWN};
+use seedbed::tally::RATED;
 
 use super::{colored, numbers};
 use crate::base::text;
 use crate::catalog::registry::Registry;
 use crate::report::metrics;
 use crate::sweep::definition::Swept;
-use crate::sweep::expect::RATED;
 use crate::sweep::summary::OPERATIONS;
 use crate::sweep::summary::{ScenarioRow, Summary};
 

@@ -6,12 +6,12 @@ use seedbed::{FailureKind, Stamp};
 use crate::base::text::{self, count};
 use crate::report::file_systems;
 use crate::report::trends::words;
-use crate::sweep::drift::Drift;
 use crate::sweep::failure::Failure;
 use crate::sweep::planted::Search;
-use crate::sweep::summary::{Harness, Summary, Unmet};
+use crate::sweep::summary::{Harness, Summary};
 use crate::sweep::totals::RunError;
-use crate::sweep::verdict::findings;
+use crate::sweep::verdict::counted;
+use crate::sweep::verdict::findings::Finding;
 
 /// Without `--verbose`, this many bugs are shown in full.
 const FULL_BUGS: usize = 2;
@@ -33,9 +33,7 @@ pub(super) fn sections(summary: &Summary, width: usize, is_verbose: bool) -> Vec
     vec![
         bugs(summary, width, limit(FULL_BUGS), limit(MAX_BUGS)),
         absent(summary, limit(MAX_ABSENT)),
-        unmet(&summary.unmet, width, limit(MAX_UNMET)),
-        vacuous(summary, width, limit(MAX_UNMET)),
-        drifted(&summary.drifted, limit(MAX_UNMET)),
+        findings(summary, width, limit(MAX_UNMET)),
         describe_searches("planted bugs", &summary.planted),
         describe_searches("canaries", &summary.canaries),
         harness(summary, limit(MAX_HARNESS_FAILURES)),
@@ -48,7 +46,7 @@ fn bugs(summary: &Summary, width: usize, full: usize, most: usize) -> String {
     if failures.is_empty() {
         return String::new();
     }
-    let mut text = format!("{}\n", findings(failures, 0).red().bold());
+    let mut text = format!("{}\n", counted(failures, 0).red().bold());
     text.extend(failures.iter().take(full).map(|failure| describe_bug(failure, summary, width)));
     if failures.len() > full {
         text += "\n";
@@ -119,47 +117,21 @@ fn paragraph(text: &str, width: usize) -> String {
     text::list(width, "", 4, text.split(' ').map(str::to_owned), " ")
 }
 
-fn unmet(all: &[Unmet], width: usize, most: usize) -> String {
-    if all.is_empty() {
-        return String::new();
-    }
-    let mut text = format!("{}\n", findings([], all.len()).red().bold());
-    for Unmet { scenario, explanation, replay, .. } in all.iter().take(most) {
-        text += &format!("\n  {scenario}\n{}    {}\n", paragraph(explanation, width), replay.cyan());
-    }
-    text + &omitted(all.len(), most)
+/// The findings under their headings, with at most `most` for each.
+fn findings(summary: &Summary, width: usize, most: usize) -> String {
+    let section = |all: &[Finding<'_>]| {
+        let mut text = format!("{}\n", all[0].topic.heading(all.len()).red().bold());
+        for Finding { scenario, explanation, command, .. } in all.iter().take(most) {
+            text += &format!("\n  {scenario}\n{}    {}\n", paragraph(explanation, width), command.cyan());
+        }
+        text + &omitted(all.len(), most)
+    };
+    Vec::from_iter(summary.findings().chunk_by(|one, next| one.topic == next.topic).map(section)).join("\n")
 }
 
 /// The line that ends a list of `all` items, of which only `most` are shown.
 fn omitted(all: usize, most: usize) -> String {
     if all > most { format!("  and {} more; --verbose shows all\n", all - most) } else { String::new() }
-}
-
-fn vacuous(summary: &Summary, width: usize, most: usize) -> String {
-    let scenarios = summary.mostly_vacuous().count();
-    if scenarios == 0 {
-        return String::new();
-    }
-    let title = format!("{} tested nothing in most runs", count(scenarios as u64, "scenario"));
-    let mut text = format!("{}\n", title.red().bold());
-    for (row, vacuous) in summary.mostly_vacuous().take(most) {
-        text += &format!("\n  {}: {}\n", row.path, vacuous.share_of(row.counts.runs));
-        text +=
-            &paragraph(&format!("seed {}: {}", vacuous.seed, text::one_line(4 * width, &vacuous.explanation)), width);
-        text += &format!("    {}\n", vacuous.replay.cyan());
-    }
-    text + &omitted(scenarios, most)
-}
-
-fn drifted(all: &[Drift], most: usize) -> String {
-    if all.is_empty() {
-        return String::new();
-    }
-    let mut text = format!("{}\n", format!("{} drifted", count(all.len() as u64, "corpus entry")).red().bold());
-    for drift in all.iter().take(most) {
-        text += &format!("  {}\n    {}\n", drift.scenario, drift.explanation());
-    }
-    text + &omitted(all.len(), most) + "  if the change of behaviour is intended, repeat the sweep with --refresh\n"
 }
 
 fn describe_searches(title: &str, searches: &[Search]) -> String {

@@ -33,7 +33,7 @@ pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_
     sections.push(unmatched::of_sweep(summary, is_verbose));
     sections.push(attention::text(summary, is_verbose));
     sections.extend(next_step(summary, registry));
-    sections.push(verdict(summary));
+    sections.push(verdict(summary, is_verbose));
     sections.retain(|section| !section.is_empty());
     sections.join("\n")
 }
@@ -109,7 +109,7 @@ fn next_step(summary: &Summary, registry: &Registry<'_>) -> Option<String> {
     Some(format!("--verbose shows the details. To see a failure, enable a planted bug:\n  {command}\n"))
 }
 
-fn verdict(summary: &Summary) -> String {
+fn verdict(summary: &Summary, is_verbose: bool) -> String {
     let mut text = String::new();
     if let Some(shard) = summary.shard {
         let title = format!("{shard}: `cargo dst merge` checks the expectations on the whole sweep");
@@ -120,7 +120,8 @@ fn verdict(summary: &Summary) -> String {
     }
     if summary.verdict().exit() == Exit::Passed {
         text.extend(checked::lines(summary).into_iter().map(|line| line + "\n"));
-    } else {
+    }
+    if is_verbose {
         text.extend(checked::excuses(&summary.excuses).map(|line| line + "\n"));
     }
     let Summary { counts, virtual_seconds, wall_seconds: wall, cpu_seconds: cpu, jobs, .. } = summary;

@@ -1,11 +1,13 @@
 //! The verdict of a sweep. The exit code and every report derive from it.
 
+pub(crate) mod findings;
+
 use seedbed::{FailureKind, Limit};
 use serde::Serialize;
 
 use super::failure::Failure;
 use super::planted::Search;
-use super::summary::{Summary, Unmet};
+use super::summary::Summary;
 use crate::base::exit::Exit;
 use crate::base::text::count;
 
@@ -27,7 +29,7 @@ pub(crate) enum SweepVerdict {
     TooLittleTested,
     /// No check failed, but most runs of a scenario tested nothing.
     Vacuous,
-    /// All runs passed, but a corpus entry has another digest.
+    /// All runs passed, but a corpus entry has another digest, which `--strict` forbids.
     Drifted,
     /// An argument, a scenario or a shard is invalid.
     BadInput,
@@ -80,7 +82,7 @@ impl SweepVerdict {
 }
 
 /// Counts failures of runs and `unmet` expectations of the sweep by kind: `2 distinct bugs, 1 unmet expectation`.
-pub(crate) fn findings<'a>(failures: impl IntoIterator<Item = &'a Failure>, unmet: usize) -> String {
+pub(crate) fn counted<'a>(failures: impl IntoIterator<Item = &'a Failure>, unmet: usize) -> String {
     let (mut bugs, mut unknown, mut unmet) = (0, 0, unmet as u64);
     for failure in failures {
         match SweepVerdict::of(failure) {
@@ -110,24 +112,22 @@ impl Summary {
             SweepVerdict::Unknown
         } else if self.has_finding(SweepVerdict::TooLittleTested) {
             SweepVerdict::TooLittleTested
-        } else if self.mostly_vacuous().next().is_some() {
+        } else if self.has_finding(SweepVerdict::Vacuous) {
             SweepVerdict::Vacuous
         } else if self.sought().iter().any(|search| !search.found) {
             // This comes after the inconclusive verdicts, since a run without a verdict might have shown the bug.
             SweepVerdict::NotFound
-        } else if !self.drifted.is_empty() {
+        } else if self.has_finding(SweepVerdict::Drifted) {
             SweepVerdict::Drifted
         } else {
             SweepVerdict::Pass
         }
     }
 
-    /// Whether the failure of a run or an unmet expectation of the sweep leads to this verdict.
+    /// Whether the failure of a run or a finding leads to this verdict.
     fn has_finding(&self, verdict: SweepVerdict) -> bool {
-        let of_unmet = |unmet: &Unmet| {
-            if unmet.is_inconclusive { SweepVerdict::TooLittleTested } else { SweepVerdict::UnmetExpectation }
-        };
-        let mut all = self.failures.iter().map(SweepVerdict::of).chain(self.unmet.iter().map(of_unmet));
+        let mut all =
+            self.failures.iter().map(SweepVerdict::of).chain(self.findings().into_iter().map(|it| it.verdict));
         all.any(|found| found == verdict)
     }
 
@@ -175,7 +175,13 @@ impl Summary {
                 // Unknown results are left out here, since the numbers of runs at the end of the line show them.
                 let definite =
                     self.failures.iter().filter(|failure| SweepVerdict::of(failure) != SweepVerdict::Unknown);
-                format!("FAIL, {}", findings(definite, self.unmet.len()))
+                let mut parts = vec![counted(definite, self.unmet.len())];
+                let entries = self.findings().iter().filter(|finding| finding.verdict == SweepVerdict::Bug).count();
+                if entries > 0 {
+                    parts.push(format!("{} failed with another seed", count(entries as u64, "corpus entry")));
+                }
+                parts.retain(|part| !part.is_empty());
+                format!("FAIL, {}", parts.join(", "))
             }
             SweepVerdict::Unknown | SweepVerdict::TooLittleTested | SweepVerdict::Vacuous => {
                 format!("INCONCLUSIVE, {}", self.why_inconclusive())

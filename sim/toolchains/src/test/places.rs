@@ -1,0 +1,74 @@
+//! The placeholders `{project}` and `{home}` in the scenario of a test.
+//!
+//! A test sees the host's files at their absolute paths. Its scenario must not have these, or a copy of it would test
+//! the checkout in which it was written.
+
+use std::path::Path;
+
+use seedbed_core::programs::Places;
+
+const PROJECT: &str = "{project}";
+const HOME: &str = "{home}";
+const PARENT: &str = "/..";
+/// A literal `{`, where the text itself has what looks like a placeholder.
+const BRACE: &str = "{brace}";
+
+/// Puts placeholders in place of the directories in a text, such as a path, a list of paths or `--flag=PATH`. `root` is
+/// the project or an ancestor of it, such as its workspace, which moves with it.
+pub fn abbreviate(text: &str, places: &Places, root: &Path) -> String {
+    let mut text = text.to_owned();
+    for placeholder in [BRACE, PROJECT, HOME] {
+        text = text.replace(placeholder, &placeholder.replacen('{', BRACE, 1));
+    }
+    for (levels, directory) in places.project.ancestors().take_while(|it| it.starts_with(root)).enumerate() {
+        text = replace(&text, directory, &format!("{PROJECT}{}", PARENT.repeat(levels)));
+    }
+    replace(&text, &places.home, HOME)
+}
+
+fn replace(text: &str, directory: &Path, placeholder: &str) -> String {
+    // Everything is below `/`, but does not move with it.
+    let Some(directory) = directory.to_str().filter(|it| it.len() > 1) else { return text.to_owned() };
+    let separators = [':', '=', ' '];
+    let mut replaced = String::new();
+    let mut copied = 0;
+    for (start, _) in text.match_indices(directory) {
+        let end = start + directory.len();
+        let begins_path = start == 0 || text[..start].ends_with(separators);
+        let ends_name = end == text.len() || text[end..].starts_with(['/', ':']);
+        if begins_path && ends_name {
+            replaced += &text[copied..start];
+            replaced += placeholder;
+            copied = end;
+        }
+    }
+    replaced + &text[copied..]
+}
+
+/// The inverse of [`abbreviate`].
+pub fn expand(text: &str, places: &Places) -> String {
+    let mut text = text.replace(HOME, &places.home.to_string_lossy());
+    let ancestors = Vec::from_iter(places.project.ancestors());
+    for (levels, directory) in ancestors.iter().enumerate().rev() {
+        text = text.replace(&format!("{PROJECT}{}", PARENT.repeat(levels)), &directory.to_string_lossy());
+    }
+    text.replace(BRACE, "{")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_follow_the_project_and_the_home_directory() {
+        let first = Places { project: "/home/a/work/member".into(), home: "/home/a".into() };
+        let second = Places { project: "/ci/member".into(), home: "/root".into() };
+        let text = "/home/a/work/member/bin:/home/a/work/target:/home/a/worker:/opt/home/a";
+        let short = abbreviate(text, &first, Path::new("/home/a/work"));
+        assert_eq!(short, "{project}/bin:{project}/../target:{home}/worker:/opt/home/a");
+        assert_eq!(expand(&short, &first), text);
+        let literal = "echo ${project} {home} {brace}";
+        assert_eq!(expand(&abbreviate(literal, &first, &first.project), &second), literal);
+        assert_eq!(expand(&short, &second), "/ci/member/bin:/ci/target:/root/worker:/opt/home/a");
+    }
+}

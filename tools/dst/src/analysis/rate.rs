@@ -1,0 +1,111 @@
+//! How many seeds must pass before a bug counts as fixed.
+//!
+//! A bug that failed 2 of 200 seeds may well have a rate far below 1%. So the number is derived from the lower
+//! confidence bound of Clopper and Pearson ("The use of confidence or fiducial limits illustrated in the case of the
+//! binomial", Biometrika 26, 1934). That bound also holds for a sweep that has stopped at its first failure.
+
+use std::fmt::{self, Display};
+use std::ops::AddAssign;
+
+use serde::Serialize;
+
+use crate::base::text::count;
+
+/// The probability that the true rate is below the lower bound.
+const ERROR_OF_BOUND: f64 = 0.05;
+/// The probability that the seeds miss a bug whose rate is at that bound.
+const ERROR_OF_SEARCH: f64 = 0.01;
+/// A harmless edit can make a race rarer, and a partial fix any bug. So no fewer seeds suffice, whatever the rate was.
+pub(crate) const MIN_SEEDS: u64 = 20;
+
+/// How often a failure has occurred.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub(crate) struct Rate {
+    pub failed: u64,
+    pub runs: u64,
+}
+
+impl Rate {
+    /// What the counts are worth if groups of this many seeds have shared their setup, and so may have failed together.
+    pub(crate) fn of_groups(self, size: u64) -> Rate {
+        if self.failed == 0 {
+            return self;
+        }
+        let failed = self.failed.div_ceil(size);
+        Rate { failed, runs: self.runs.saturating_mul(failed).div_ceil(self.failed) }
+    }
+
+    /// The lowest rate under which that many failures are still plausible.
+    fn lower_bound(self) -> f64 {
+        let mut low = 0.0;
+        let mut high = self.failed as f64 / self.runs as f64;
+        for _ in 0..40 {
+            let middle = f64::midpoint(low, high);
+            if self.probability_of_as_many(middle) < ERROR_OF_BOUND {
+                low = middle;
+            } else {
+                high = middle;
+            }
+        }
+        low
+    }
+
+    /// The probability of at least that many failures at a given rate. The terms are logarithms, to avoid underflow.
+    fn probability_of_as_many(self, rate: f64) -> f64 {
+        let mut term = self.runs as f64 * (-rate).ln_1p();
+        let mut of_fewer = 0.0;
+        for failed in 0..self.failed {
+            of_fewer += term.exp();
+            term += ((self.runs - failed) as f64 / (failed + 1) as f64 * rate / (1.0 - rate)).ln();
+        }
+        1.0 - of_fewer
+    }
+
+    /// The number of passing seeds after which the bug counts as fixed, if any failure is known.
+    pub(crate) fn seeds_to_refute(self) -> Option<u64> {
+        if !(1..=self.runs).contains(&self.failed) {
+            return None;
+        }
+        let seeds = ERROR_OF_SEARCH.ln() / (-self.lower_bound()).ln_1p();
+        Some((seeds.ceil() as u64).max(MIN_SEEDS))
+    }
+}
+
+impl AddAssign for Rate {
+    fn add_assign(&mut self, other: Rate) {
+        self.failed += other.failed;
+        self.runs += other.runs;
+    }
+}
+
+impl Display for Rate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {}", self.failed, count(self.runs, "seed"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bound_agrees_with_an_enumeration_of_all_outcomes() {
+        for failed in 1..=10 {
+            let bound = Rate { failed: u64::from(failed), runs: 10 }.lower_bound();
+            let counts = (0..1024_u32).map(u32::count_ones).filter(|ones| *ones >= failed);
+            let probability: f64 =
+                counts.map(|ones| bound.powi(ones as i32) * (1.0 - bound).powi(10 - ones as i32)).sum();
+            assert!((probability - ERROR_OF_BOUND).abs() < 1e-6, "{failed}: {probability}");
+        }
+    }
+
+    #[test]
+    fn fewer_known_failures_need_more_seeds_at_the_same_rate() {
+        let seeds = |failed, runs| Rate { failed, runs }.seeds_to_refute();
+        assert_eq!(seeds(1, 100), Some(8979));
+        assert!((460..500).contains(&seeds(2_000, 200_000).unwrap()));
+        assert_eq!(seeds(50, 50), Some(MIN_SEEDS));
+        assert_eq!(seeds(0, 50), None);
+        assert_eq!(Rate { failed: 10, runs: 100 }.of_groups(10), Rate { failed: 1, runs: 10 });
+    }
+}

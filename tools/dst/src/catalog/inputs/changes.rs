@@ -1,0 +1,147 @@
+//! Compares what runs have seen of a host with what it has now.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::fmt::{self, Display};
+use std::fs::{self, Metadata};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use check::sort;
+use nix::libc::ENOENT;
+use seedbed::host::HostFiles;
+
+use crate::catalog::executables::hash_of;
+
+/// A path that is no longer as the runs have found it.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Change {
+    pub path: PathBuf,
+    pub kind: ChangeKind,
+}
+
+/// How a path has changed, the most telling first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum ChangeKind {
+    Contents,
+    Missing,
+    New,
+    Target,
+    Mode,
+    Length,
+    Time,
+    /// The time of a directory, which any temporary file in it changes.
+    TimeOfDirectory,
+}
+
+impl Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let how = match self.kind {
+            ChangeKind::Contents => "has other contents",
+            ChangeKind::Missing => "is missing",
+            ChangeKind::New => "is new",
+            ChangeKind::Target => "is not the same link",
+            ChangeKind::Mode => "has another mode",
+            ChangeKind::Length => "has another length",
+            ChangeKind::Time | ChangeKind::TimeOfDirectory => "has another modification time",
+        };
+        write!(f, "`{}` {how}", self.path.display())
+    }
+}
+
+/// The changes since some runs, by their kinds and then in the order of first use. Relative paths begin at `project`.
+pub(crate) fn since(files: &HostFiles, project: &Path) -> Vec<Change> {
+    let mut kinds = BTreeMap::new();
+    for path in files.read.keys().chain(files.unread.keys()) {
+        kinds.extend(of_found(files, path, &project.join(path)).map(|kind| (path.clone(), kind)));
+    }
+    for (path, link) in &files.links {
+        if !fs::read_link(project.join(path)).is_ok_and(|target| target == link.target) {
+            kinds.entry(path.clone()).or_insert(ChangeKind::Target);
+        }
+    }
+    for (path, errno) in &files.absent {
+        if *errno == ENOENT && project.join(path).exists() {
+            kinds.insert(path.clone(), ChangeKind::New);
+        }
+    }
+    for directory in &files.listed {
+        let known = files.names_in(directory);
+        let new = names_in(&project.join(directory)).into_iter().filter(|name| !known.contains(name.as_os_str()));
+        kinds.extend(new.map(|name| (directory.join(name), ChangeKind::New)));
+    }
+
+    let ranks: BTreeMap<&Path, usize> = files.order.iter().map(PathBuf::as_path).zip(0..).collect();
+    let mut changes = Vec::from_iter(kinds.into_iter().map(|(path, kind)| Change { path, kind }));
+    sort::by_key(&mut changes, |change| (change.kind, change.path.ancestors().find_map(|it| ranks.get(it))));
+    changes
+}
+
+fn names_in(directory: &Path) -> BTreeSet<OsString> {
+    fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.file_name()).collect()
+}
+
+/// How a file or a directory that was found at `path` differs from what is at `real` now.
+fn of_found(files: &HostFiles, path: &Path, real: &Path) -> Option<ChangeKind> {
+    let Ok(now) = fs::metadata(real) else { return Some(ChangeKind::Missing) };
+    // Reading a FIFO that has taken its place might never end.
+    let has_hash = |hash: &String| (now.is_file() || now.is_dir()) && hash_of(real).is_ok_and(|found| found == *hash);
+    let modified = files.modified.get(path);
+    let was_runnable = files.runnable.contains(path);
+    if files.read.get(path).is_some_and(|hash| !has_hash(hash)) {
+        Some(ChangeKind::Contents)
+    } else if (modified.is_some() || was_runnable) && was_runnable != is_runnable(&now) {
+        Some(ChangeKind::Mode)
+    } else if files.unread.get(path).is_some_and(|len| *len != now.len()) {
+        Some(ChangeKind::Length)
+    } else if modified.is_some_and(|time| *time != modified_ns(&now)) {
+        Some(if now.is_dir() { ChangeKind::TimeOfDirectory } else { ChangeKind::Time })
+    } else {
+        None
+    }
+}
+
+/// Whether it is a regular file that its owner may execute (`S_IXUSR`).
+pub(crate) fn is_runnable(file: &Metadata) -> bool {
+    file.is_file() && file.mode() & 0o100 != 0
+}
+
+/// The modification time, in nanoseconds since 1970.
+pub(crate) fn modified_ns(file: &Metadata) -> i64 {
+    file.mtime().saturating_mul(1_000_000_000).saturating_add(file.mtime_nsec())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_kind_of_change_is_named() {
+        let project = tempfile::tempdir().unwrap();
+        let at = |name: &str| project.path().join(name);
+        let mut files = HostFiles::default();
+        for name in ["./edited", "./removed", "./touched", "./grown"] {
+            fs::write(at(name), "1").unwrap();
+            files.note_found(name.as_ref(), 1);
+        }
+        files.note_read("./edited".as_ref(), &hash_of(&at("edited")).unwrap());
+        files.note_listed(".".as_ref());
+        assert_eq!(since(&files, project.path()), []);
+
+        fs::write(at("edited"), "2").unwrap();
+        fs::write(at("grown"), "12").unwrap();
+        fs::rename(at("removed"), at("added")).unwrap();
+        files.modified.insert("./touched".into(), 7);
+        let changes = Vec::from_iter(since(&files, project.path()).iter().map(Change::to_string));
+        assert_eq!(
+            changes,
+            [
+                "`./edited` has other contents",
+                "`./removed` is missing",
+                "`./added` is new",
+                "`./grown` has another length",
+                "`./touched` has another modification time"
+            ]
+        );
+    }
+}

@@ -1,0 +1,275 @@
+//! The saved runs of this user, with their inputs, in `$XDG_CACHE_HOME/seedbed/store` or `$DST_STORE`.
+//!
+//! ```text
+//! runs/KEY.json.gz   a saved run; the checksum of gzip reveals any damage
+//! files/             the contents of the inputs of all runs
+//! ```
+//!
+//! The inputs may hold secrets, so only the user can enter the directory. Each entry appears by a rename, so commands
+//! need no lock. The entries that were used least recently are removed beyond `$DST_STORE_LIMIT`.
+
+use std::env;
+use std::fs::{self, DirBuilder, File, Permissions};
+use std::io::{self, ErrorKind, Read, Write};
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::time::SystemTime;
+
+use anyhow::{Context, Result, ensure};
+use check::sort;
+use flate2::Compression;
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
+use seedbed::Size;
+use seedbed::host::{Executables, Fallback};
+use twox_hash::XxHash3_64;
+
+use super::SavedRun;
+use super::name::DIGITS;
+use crate::base::exit::BadInput;
+use crate::base::files;
+use crate::base::observer::Observer;
+use crate::catalog::inputs::{self, FILES};
+
+const RUNS: &str = "runs";
+const SUFFIX: &str = ".json.gz";
+const DEFAULT_LIMIT: u64 = 2 << 30;
+/// Each save looks at all entries, and native runs alone would take very many to reach the limit of size.
+const MAX_ENTRIES: usize = 10_000;
+
+/// The store of this process. A caller of [`crate::run_from`] has none.
+static STORE: OnceLock<Store> = OnceLock::new();
+
+struct Store {
+    directory: PathBuf,
+    /// The most bytes of all entries.
+    limit: u64,
+}
+
+/// What a saved run is found by. It does not depend on the directory of the project, which may move.
+pub(crate) struct Key(u64);
+
+impl Key {
+    /// The key of a run that a command line names as `SCENARIO SEED@DIGEST`.
+    pub(crate) fn of_name(scenario: &Path, seed: u64, digest: &str) -> Key {
+        Key(XxHash3_64::oneshot(format!("{:?} {seed} {digest:.DIGITS$}", scenario.file_name()).as_bytes()))
+    }
+
+    /// A further key, with the whole path. A run that has ended its process needs it, because its digest says so little
+    /// that a scenario of the same name in another directory may have the same.
+    pub(crate) fn of_path(scenario: &Path, seed: u64, digest: &str) -> Key {
+        Key(XxHash3_64::oneshot(format!("{scenario:?} {seed} {digest:.DIGITS$}").as_bytes()))
+    }
+
+    /// The key of the file of a saved run. An edit of more than its comments makes it the file of another run.
+    pub(crate) fn of_file(text: &str) -> Key {
+        let settings: String = text.lines().filter(|line| !line.starts_with('#')).collect();
+        Key(XxHash3_64::oneshot(settings.as_bytes()))
+    }
+}
+
+/// Lets this process use the store that its environment names. Nothing is created yet.
+///
+/// # Errors
+///
+/// If `DST_STORE_LIMIT` is not a size.
+pub(crate) fn enable() -> Result<()> {
+    let variable = |name| env::var_os(name).filter(|value| !value.is_empty());
+    let cache = variable("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
+    let cache = cache.or_else(|| Some(env::home_dir()?.join(".cache")));
+    let Some(directory) = variable("DST_STORE").map(PathBuf::from).or(cache.map(|it| it.join("seedbed/store"))) else {
+        return Ok(());
+    };
+    let limit = match variable("DST_STORE_LIMIT") {
+        None => DEFAULT_LIMIT,
+        Some(text) => parse_limit(&text.to_string_lossy())?,
+    };
+    if limit > 0 {
+        STORE.get_or_init(|| Store { directory, limit });
+    }
+    Ok(())
+}
+
+fn parse_limit(text: &str) -> Result<u64> {
+    if text == "0" {
+        return Ok(0);
+    }
+    text.parse::<Size>().map(Size::bytes).map_err(|_| {
+        let title = format!("expected a size in DST_STORE_LIMIT, found `{text}`");
+        BadInput::error(title, "set it to a size such as 10GiB, or to 0 to save no runs")
+    })
+}
+
+/// Saves a run that was made with the executables of this process. If that fails, it only warns.
+pub(crate) fn save(key: &Key, run: &SavedRun, observer: &dyn Observer) {
+    static HAS_WARNED: OnceLock<()> = OnceLock::new();
+    let Some(store) = STORE.get() else { return };
+    if let Err(error) = store.save(key, run)
+        && HAS_WARNED.set(()).is_ok()
+    {
+        let directory = store.directory.display();
+        observer.say(&format!("warning: cannot save a run in `{directory}`: {error:#}\n"));
+        observer.say("  its replay will use the files of that day; DST_STORE chooses another directory\n");
+    }
+}
+
+/// Returns a saved run, if the store has it. A damaged one is reported, and counts as missing.
+pub(crate) fn load(key: &Key, observer: &dyn Observer) -> Option<SavedRun> {
+    let file = STORE.get()?.file_of(key);
+    match read(&file) {
+        Ok(run) => {
+            touch(&file);
+            Some(run)
+        }
+        Err(error)
+            if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory | ErrorKind::PermissionDenied) =>
+        {
+            None
+        }
+        Err(error) => {
+            observer.say(&format!("warning: the saved run `{}` is damaged: {error}\n", file.display()));
+            None
+        }
+    }
+}
+
+/// Makes later runs use the inputs of a saved run, and returns whether they will. Copies that are damaged or evicted
+/// are reported, and are restored if the host still has the originals.
+pub(crate) fn provide(run: &SavedRun, observer: &dyn Observer) -> bool {
+    let Some((store, inputs)) = STORE.get().zip(run.inputs.as_ref()) else { return false };
+    if let Err(damage) = inputs.verify(&store.directory) {
+        let is_restored = inputs.copy_to(&store.directory, &[]).is_ok();
+        let remedy = if is_restored { "it was restored from the original" } else { "today's files are used instead" };
+        observer.say(&format!("warning: a saved input is damaged or was evicted: {damage:#}; {remedy}\n"));
+        if !is_restored {
+            return false;
+        }
+    }
+    store.touch_inputs(run);
+    inputs.provide(&store.directory, Fallback::Host);
+    true
+}
+
+/// Does some work with the saved inputs of a run, if there are any, and then returns to the present executables.
+pub(crate) fn with_inputs_of<T>(key: &Key, observer: &dyn Observer, work: impl FnOnce() -> T) -> T {
+    let present = Executables::provided();
+    let is_provided = load(key, observer).is_some_and(|run| provide(&run, observer));
+    let result = work();
+    if is_provided {
+        present.provide();
+    }
+    result
+}
+
+fn read(file: &Path) -> io::Result<SavedRun> {
+    let mut json = Vec::new();
+    GzDecoder::new(File::open(file)?).read_to_end(&mut json)?;
+    Ok(serde_json::from_slice(&json)?)
+}
+
+/// Marks an entry as used. If that fails, it is only evicted earlier.
+fn touch(entry: &Path) {
+    _ = File::open(entry).and_then(|file| file.set_modified(SystemTime::now()));
+}
+
+impl Store {
+    fn file_of(&self, key: &Key) -> PathBuf {
+        self.directory.join(RUNS).join(format!("{:016x}{SUFFIX}", key.0))
+    }
+
+    fn save(&self, key: &Key, run: &SavedRun) -> Result<()> {
+        for name in [RUNS, FILES] {
+            let directory = self.directory.join(name);
+            DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
+            // The directory may have existed. This also fails if it belongs to another user.
+            fs::set_permissions(&directory, Permissions::from_mode(0o700))?;
+        }
+        if let Some(inputs) = &run.inputs {
+            let provided = Executables::provided();
+            let bytes: u64 = inputs.files.contents().map(|(path, _)| size_of_entry(&provided.real_path(path))).sum();
+            ensure!(bytes < self.limit, "its inputs have {bytes} bytes, which is more than DST_STORE_LIMIT allows");
+            inputs.copy_to(&self.directory, &[])?;
+        }
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+        encoder.write_all(&serde_json::to_vec(run)?)?;
+        self.touch_inputs(run);
+        files::replace(&self.file_of(key), encoder.finish()?)?;
+        self.evict().context("cannot remove old entries")
+    }
+
+    /// Touches the directory of each copy. A new time on the copy itself would alarm a command that is using it.
+    fn touch_inputs(&self, run: &SavedRun) {
+        for (path, hash) in run.inputs.iter().flat_map(|inputs| inputs.files.contents()) {
+            touch(files::directory(&inputs::copy_in(&self.directory, path, hash)));
+        }
+    }
+
+    /// Removes the entries that were used least recently, until the rest is within the limits.
+    fn evict(&self) -> io::Result<()> {
+        let mut entries = Vec::new();
+        for entry in fs::read_dir(self.directory.join(RUNS))?.chain(fs::read_dir(self.directory.join(FILES))?) {
+            let path = entry?.path();
+            // Another command may have removed it meanwhile.
+            if is_entry(&path)
+                && let Ok(used) = path.metadata().and_then(|it| it.modified())
+            {
+                entries.push((used, path));
+            }
+        }
+        sort::by_key(&mut entries, |(used, _)| *used);
+        let mut bytes = 0;
+        for (newer, (_, path)) in entries.iter().rev().enumerate() {
+            bytes += size_of_entry(path);
+            if bytes > self.limit || newer >= MAX_ENTRIES {
+                _ = fs::remove_file(path).or_else(|_| fs::remove_dir_all(path));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether the store has given a file its name. `DST_STORE` may name a directory that holds other files too.
+fn is_entry(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let is_hash = |text: &str, digits| text.len() == digits && text.chars().all(|c| c.is_ascii_hexdigit());
+    let is_run = name.strip_suffix(SUFFIX).is_some_and(|key| is_hash(key, 16));
+    is_run || name.split_once('-').is_some_and(|(contents, path)| is_hash(contents, 32) && is_hash(path, 8))
+}
+
+/// The bytes of a file, or of the files in a directory.
+fn size_of_entry(path: &Path) -> u64 {
+    match fs::read_dir(path) {
+        Ok(files) => files.flatten().filter_map(|file| file.metadata().ok()).map(|file| file.len()).sum(),
+        Err(_) => path.metadata().map_or(0, |file| file.len()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn eviction_removes_the_least_recently_used_entries_and_no_other_file() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = Store { directory: directory.path().to_owned(), limit: 250 };
+        for name in [RUNS, FILES] {
+            fs::create_dir(store.directory.join(name)).unwrap();
+        }
+        let files = [
+            store.directory.join("runs/0123456789abcdef"),
+            store.file_of(&Key(1)),
+            store.file_of(&Key(2)),
+            store.file_of(&Key(3)),
+        ];
+        for (file, second) in files.iter().zip(1..) {
+            fs::write(file, [0; 100]).unwrap();
+            File::open(file).unwrap().set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(second)).unwrap();
+        }
+        touch(&files[1]);
+        store.evict().unwrap();
+        assert_eq!(files.map(|file| file.exists()), [true, true, false, true]);
+    }
+}

@@ -1,0 +1,282 @@
+//! Resolves the run that a command names. All commands accept the same forms:
+//!
+//! | arguments | scenario and inputs | the run must have |
+//! |---|---|---|
+//! | `SCENARIO SEED` | today's | |
+//! | `SCENARIO SEED@DIGEST` | those in the store, or else today's | that digest |
+//! | the file of a saved run | the same | the digest in the file |
+//! | a bundle, or a file in it | those in the bundle | the same |
+//!
+//! `differences` says what has changed since the run was saved.
+
+mod differences;
+
+use std::cell::Cell;
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+use seedbed::Report;
+use seedbed::host::Fallback;
+use seedbed::scenario::{Draft, Replay, Source};
+
+use crate::analysis::failing::FailingRun;
+use crate::base::exit::{BadInput, BadScenarios, Exit};
+use crate::base::output::Destination;
+use crate::base::{files, text};
+use crate::catalog::inputs::{self, Inputs};
+use crate::catalog::presets::presets;
+use crate::catalog::registry::Registry;
+use crate::catalog::saved::name::{self, RunName};
+use crate::catalog::saved::store::{self, Key};
+use crate::catalog::saved::{self, SavedRun};
+use crate::catalog::scenarios::{self, Loaded};
+use crate::catalog::{executables, programs};
+use crate::commands::console::Console;
+use crate::commands::flags::RunArgs;
+use crate::exec::batch::Batch;
+use crate::exec::recording::{RecordOptions, Recording};
+use crate::exec::subject::Subject;
+use crate::report::bundle::SCENARIO;
+
+/// The run that a command names. The executables of this process are those that it needs.
+pub(crate) struct Origin<'a> {
+    pub subject: Subject<'a>,
+    pub seed: u64,
+    /// What is recorded of the run, unless it was named by a bare seed.
+    pub record: Option<Replay>,
+    /// The run as the store has it.
+    pub stored: Option<SavedRun>,
+    /// The directory of the bundle whose copies of the inputs belong to the run.
+    bundle: Option<PathBuf>,
+    /// Today's text of the scenario.
+    today: Draft,
+    args: RunArgs,
+    /// Whether a replay has turned out to be another run, or could not be compared.
+    is_other_run: Cell<bool>,
+}
+
+impl<'a> Origin<'a> {
+    /// Loads the run, chooses its inputs, and says which of them have changed since.
+    ///
+    /// # Errors
+    ///
+    /// If the input is missing, is invalid, or names no run, or the programs cannot be prepared.
+    pub(crate) fn of(args: &RunArgs, registry: &'a Registry<'_>, console: &Console) -> Result<Origin<'a>> {
+        registry.check_planted(&args.planted.names)?;
+        let path = file_to_load(&args.scenario)?;
+        let today = Draft::load(&path, presets());
+        let stored = find_in_store(args, &path, &today, console);
+        let is_in_bundle = stored.is_none()
+            && path.with_file_name(inputs::MANIFEST).exists()
+            && path.with_file_name(SCENARIO).exists();
+        let bundle = is_in_bundle.then(|| files::directory(&path).to_owned());
+        if bundle.is_some() || stored.as_ref().is_some_and(|run| run.inputs.is_some()) {
+            programs::prefer("this run")?;
+        }
+
+        // This comes first, because loading a scenario looks for its commands.
+        inputs::forget();
+        let is_current = args.build.is_current;
+        if !is_current {
+            provide_inputs(stored.as_ref(), bundle.as_deref(), console)?;
+        }
+        let is_outdated = |run: &&SavedRun| !differences::changed_sources(run, &today).is_empty();
+        let draft = match stored.as_ref().filter(is_outdated) {
+            // The scenarios of `dst test` vanish with the directory of the build.
+            Some(run) if !is_current || !path.exists() => {
+                &Draft::new(Source::new(&path.to_string_lossy(), &run.scenario))
+            }
+            _ => &today,
+        };
+        let loaded = scenarios::load_draft(draft, registry).map_err(BadScenarios::from)?;
+        let (seed, planted) = seed_and_planted(args, &loaded)?;
+        executables::prepare([loaded.entry.system], console)?;
+
+        let record = record_of(args, &loaded, stored.as_ref());
+        let origin = Origin {
+            subject: Subject { loaded, planted },
+            seed,
+            record,
+            stored,
+            bundle,
+            today,
+            args: args.clone(),
+            is_other_run: Cell::new(false),
+        };
+        if !is_current {
+            console.say(&origin.announcement());
+        }
+        Ok(origin)
+    }
+
+    /// Makes later runs use the saved inputs, and returns whether there are any.
+    ///
+    /// # Errors
+    ///
+    /// If the bundle is damaged.
+    pub(crate) fn provide_saved_inputs(&self, console: &Console) -> Result<bool> {
+        provide_inputs(self.stored.as_ref(), self.bundle.as_deref(), console)
+    }
+
+    /// The text of the scenario in which the failure was found, as it was then.
+    pub(crate) fn original_text(&self) -> Option<String> {
+        match &self.stored {
+            Some(run) => Some(run.original.as_ref().unwrap_or(&run.scenario).clone()),
+            None => files::read_text(&self.bundle.as_ref()?.join(SCENARIO)).ok(),
+        }
+    }
+
+    /// The command that applies a subcommand to this run.
+    pub(crate) fn command(&self, subcommand: &str) -> String {
+        let RunArgs { scenario, seed, planted, build } = &self.args;
+        let scenario = text::quoted(&scenario.to_string_lossy());
+        let seed = seed.as_ref().map_or(String::new(), |name| format!(" {name}"));
+        let build = if build.is_current && subcommand != "retest" { " --current-build" } else { "" };
+        format!("{} {subcommand} {scenario}{seed}{}{build}", text::dst(), text::planted_flags(&planted.names))
+    }
+
+    /// If a replay is not the run that was named, says so, and returns the first difference that is known.
+    pub(crate) fn compare(&self, report: &Report, console: &Console) -> Option<String> {
+        let record = self.record.as_ref()?;
+        if name::digest(report).is_none() {
+            console.say("the run was stopped before its end, so it is unknown whether it is the one that was named\n");
+            self.is_other_run.set(true);
+        }
+        let found = name::differing_digest(record, report)?;
+        self.is_other_run.set(true);
+        let difference = self.first_difference(report);
+        console.say(&self.describe_other_run(record, &found, &difference));
+        Some(difference)
+    }
+
+    /// The exit code of a command that shows the run, whatever its verdict is.
+    pub(crate) fn exit(&self) -> Exit {
+        if self.is_other_run.get() && !self.args.build.is_current { Exit::Inconclusive } else { Exit::Passed }
+    }
+
+    /// Makes the run, which must fail.
+    ///
+    /// # Errors
+    ///
+    /// As [`FailingRun::of`].
+    pub(crate) fn failing(&self, batch: &Batch, console: &Console) -> Result<FailingRun> {
+        let task = self.subject.task();
+        let report = FailingRun::freeze(&task, self.seed, batch)?;
+        self.compare(&report, console);
+        FailingRun::of_report(&task, report)
+    }
+
+    /// Makes the run, and keeps its events.
+    ///
+    /// # Errors
+    ///
+    /// As [`Recording::make`].
+    pub(crate) fn recording(&self, options: RecordOptions, batch: &Batch, console: &Console) -> Result<Recording> {
+        let run = Recording::make(&self.subject.task(), self.seed, options, batch, |_| {})?;
+        self.compare(&run.report, console);
+        if batch.stop.is_interrupted() {
+            console.say("the run was interrupted, so it is shown only up to that point\n");
+        }
+        Ok(Recording { replay: self.command("replay"), ..run })
+    }
+
+    /// A replay of this run as a saved run. It keeps what is known about the bug, even if the replay has passed.
+    pub(crate) fn saved_run(&self, report: &Report) -> SavedRun {
+        let Subject { loaded, planted } = &self.subject;
+        let own = saved::replay_table(report, planted);
+        let replay = match self.record.clone().filter(|record| record.failure.is_some()) {
+            Some(record) => Replay { planted: own.planted, digest: own.digest, ..record },
+            None => own,
+        };
+        let frozen = loaded.frozen().map(|_| report.world.clone());
+        let mut run = SavedRun::new(&loaded.scenario, loaded.entry.system, Replay { frozen, ..replay }, report);
+        if !self.args.build.is_current {
+            run.original = self.original_text();
+        }
+        run
+    }
+
+    /// Writes a saved run that was made from this one.
+    ///
+    /// # Errors
+    ///
+    /// If the file cannot be written.
+    pub(crate) fn write(&self, file: &Destination, run: SavedRun, console: &Console) -> Result<()> {
+        let mut sources = self.today.source().files().to_vec();
+        // A bundle has only copies of the included files, whereas its original scenario has their paths.
+        if let Some(from) = &run.replay.from {
+            sources.extend_from_slice(Draft::load(from.as_ref(), presets()).source().files());
+        }
+        saved::file::write(file, run, &sources, console)
+    }
+}
+
+/// The file to load. A directory stands for the saved run of a bundle.
+fn file_to_load(path: &Path) -> Result<PathBuf> {
+    if !path.is_dir() {
+        return Ok(path.to_owned());
+    }
+    let scenario = path.join(SCENARIO);
+    if scenario.is_file() {
+        return Ok(scenario);
+    }
+    let title = format!("`{}` is a directory, but not a bundle: it has no `{SCENARIO}`", path.display());
+    Err(BadInput::error(title, "specify a directory that `cargo dst sweep --bundles` wrote, or a scenario and a seed"))
+}
+
+fn find_in_store(args: &RunArgs, path: &Path, today: &Draft, console: &Console) -> Option<SavedRun> {
+    let Some(RunName { seed, digest }) = &args.seed else {
+        return store::load(&Key::of_file(saved::files_of(today.source())[0].text()), console);
+    };
+    let digest = digest.as_ref()?;
+    [Key::of_path(path, *seed, digest), Key::of_name(path, *seed, digest)]
+        .iter()
+        .find_map(|key| store::load(key, console))
+}
+
+fn provide_inputs(stored: Option<&SavedRun>, bundle: Option<&Path>, console: &Console) -> Result<bool> {
+    let Some(bundle) = bundle else { return Ok(stored.is_some_and(|run| store::provide(run, console))) };
+    let damaged = |error: anyhow::Error| {
+        let title = format!("the bundle `{}` is damaged: {error:#}", bundle.display());
+        BadInput::error(title, "copy the whole bundle directory, or run with --current-build")
+    };
+    let inputs = Inputs::read(bundle).map_err(damaged)?;
+    inputs.verify(bundle).map_err(damaged)?;
+    inputs.provide(bundle, Fallback::Host);
+    Ok(true)
+}
+
+fn record_of(args: &RunArgs, loaded: &Loaded<'_>, stored: Option<&SavedRun>) -> Option<Replay> {
+    let Some(RunName { seed, digest }) = &args.seed else { return loaded.saved_run().cloned() };
+    let known = stored.map_or_else(Replay::default, |run| run.replay.clone());
+    Some(Replay { seed: *seed, digest: Some(digest.clone()?), ..known })
+}
+
+/// Combines the arguments with the table `[replay]`, which supplies the seed and the planted bugs if there is no seed.
+fn seed_and_planted(args: &RunArgs, loaded: &Loaded<'_>) -> Result<(u64, Vec<String>)> {
+    let path = text::quoted(loaded.scenario.path());
+    let given = &args.planted.names;
+    if let Some(frozen) = loaded.frozen() {
+        if args.seed.as_ref().is_some_and(|name| name.seed != frozen.seed && name.digest.is_none()) {
+            let title = format!("`{path}` is a frozen run of seed {}, so it takes no other seed", frozen.seed);
+            return Err(BadInput::error(title, "omit the seed, or use the original scenario"));
+        }
+        if !given.is_empty() && *given != frozen.planted {
+            let help = "the file's `planted` key lists the enabled bugs; to enable others, freeze a new run";
+            return Err(BadInput::error("a frozen run takes no --planted", help));
+        }
+        return Ok((frozen.seed, frozen.planted.clone()));
+    }
+    let (seed, planted) = match (&args.seed, &loaded.replay) {
+        (Some(name), _) => (name.seed, given),
+        (None, Some(replay)) => (replay.seed, if given.is_empty() { &replay.planted } else { given }),
+        (None, None) => {
+            let title = format!("expected a seed after the scenario `{path}`, found none");
+            let help =
+                format!("for example: cargo dst replay {path} 17; to find a failing seed: cargo dst sweep {path}");
+            return Err(BadInput::error(title, help));
+        }
+    };
+    loaded.entry.check_planted(planted)?;
+    Ok((seed, planted.clone()))
+}

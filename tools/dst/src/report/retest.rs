@@ -1,0 +1,108 @@
+//! The answer of `dst retest`, with its evidence.
+
+use owo_colors::OwoColorize;
+use seedbed::Failure;
+use serde_json::json;
+
+use crate::analysis::rate::Rate;
+use crate::base::exit::Exit;
+use crate::base::text::{self, WIDTH, count};
+
+/// Whether a bug is fixed.
+pub(crate) enum Answer {
+    Fixed,
+    /// A seed has the bug, or a failure that the original sweep has not had.
+    Fails {
+        seed: u64,
+        failure: Box<Failure>,
+        replay: String,
+    },
+    /// The text says why.
+    Inconclusive(String),
+}
+
+/// The result of the command.
+pub(crate) struct Retested {
+    pub answer: Answer,
+    /// The signature of the bug, if it is known.
+    pub signature: Option<String>,
+    /// The scenario that was searched.
+    pub scenario: String,
+    /// How often the old code had the bug.
+    pub before: Rate,
+    /// The number of seeds that must pass at that rate.
+    pub needed: Option<u64>,
+    pub passed: u64,
+    /// The number of seeds with another failure that the old code had too.
+    pub failed_otherwise: u64,
+    /// The faults that all its known failures had.
+    pub faults: Vec<String>,
+}
+
+impl Retested {
+    pub(crate) fn exit(&self) -> Exit {
+        match self.answer {
+            Answer::Fixed => Exit::Passed,
+            Answer::Fails { .. } => Exit::BugFound,
+            Answer::Inconclusive(_) => Exit::Inconclusive,
+        }
+    }
+
+    /// The evidence, and the answer in the last line.
+    pub(crate) fn text(&self) -> String {
+        let name = self.signature.as_deref().map_or("the bug".to_owned(), text::signature);
+        let mut text = format!("{name} in {}\n", self.scenario);
+        if self.before.failed > 0 {
+            text += &format!("  before: {} failed\n", self.before);
+        }
+        if self.failed_otherwise > 0 {
+            text += &format!("  now: {} had another failure, which is not new\n", count(self.failed_otherwise, "seed"));
+        }
+        let conclusion = match &self.answer {
+            Answer::Fixed => {
+                if !self.faults.is_empty() {
+                    text += &format!("  its faults still take effect: {}\n", self.faults.join(", "));
+                }
+                format!("FIXED: {} passed, which is enough at that rate", count(self.passed, "seed"))
+                    .green()
+                    .to_string()
+            }
+            Answer::Fails { seed, failure, replay } => {
+                text += &format!("  now: {}\n  {}\n", text::one_line(WIDTH - 7, &failure.explanation), replay.cyan());
+                let is_same = self.signature.as_ref().is_none_or(|signature| *signature == failure.signature);
+                let how = if is_same { "STILL FAILS" } else { "FAILS IN ANOTHER WAY" };
+                format!("{how}: {} with seed {seed}", text::signature(&failure.signature)).red().to_string()
+            }
+            Answer::Inconclusive(why) => format!("INCONCLUSIVE: {why}").yellow().to_string(),
+        };
+        format!("{text}{}\n", conclusion.bold())
+    }
+
+    pub(crate) fn json(&self) -> serde_json::Value {
+        let mut object = json!({
+            "type": "retest",
+            "signature": self.signature,
+            "scenario": self.scenario,
+            "before": self.before,
+            "needed": self.needed,
+            "passed": self.passed,
+            "failed_otherwise": self.failed_otherwise,
+            "faults": self.faults,
+            "exit_code": self.exit() as u8,
+        });
+        match &self.answer {
+            Answer::Fixed => object["verdict"] = json!("fixed"),
+            Answer::Fails { seed, failure, replay } => {
+                object["verdict"] = json!("fails");
+                object["seed"] = json!(seed);
+                object["failure"] = super::run::failure_object(failure);
+                object["replay"] = json!(replay);
+            }
+            Answer::Inconclusive(why) => {
+                object["verdict"] = json!("inconclusive");
+                object["reason"] = json!(why);
+            }
+        }
+        object
+    }
+}

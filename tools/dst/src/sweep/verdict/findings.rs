@@ -1,0 +1,93 @@
+//! All that keeps the scenarios of a sweep from passing, other than the failures of their runs. The verdict, the
+//! screen, JUnit and Markdown read this one list.
+
+use seedbed::tally::Consequence;
+
+use super::SweepVerdict;
+use crate::base::text::{self, count};
+use crate::sweep::drift::FurtherSeeds;
+use crate::sweep::summary::Summary;
+
+/// One reason for which a scenario does not pass.
+pub(crate) struct Finding<'a> {
+    pub scenario: &'a str,
+    pub topic: Topic,
+    /// The verdict of a sweep with only this finding.
+    pub verdict: SweepVerdict,
+    /// What stands for it among the signatures of failures.
+    pub name: String,
+    pub explanation: String,
+    /// The command that shows it again, or that deals with it.
+    pub command: String,
+}
+
+/// The headings under which findings are reported.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Topic {
+    UnmetExpectation,
+    Vacuous,
+    Drift,
+}
+
+impl Topic {
+    /// The heading of this many findings.
+    pub(crate) fn heading(self, findings: usize) -> String {
+        let findings = findings as u64;
+        match self {
+            Topic::UnmetExpectation => count(findings, "unmet expectation"),
+            Topic::Vacuous => format!("{} tested nothing in most runs", count(findings, "scenario")),
+            Topic::Drift => format!("{} drifted", count(findings, "corpus entry")),
+        }
+    }
+}
+
+impl Summary {
+    /// All findings. Those of one topic are adjacent.
+    pub(crate) fn findings(&self) -> Vec<Finding<'_>> {
+        let mut all = Vec::new();
+        for unmet in &self.unmet {
+            let fails = unmet.shortfall.consequence == Consequence::Fails;
+            all.push(Finding {
+                scenario: &unmet.scenario,
+                topic: Topic::UnmetExpectation,
+                verdict: if fails { SweepVerdict::UnmetExpectation } else { SweepVerdict::TooLittleTested },
+                name: format!("expect:{}", unmet.shortfall.name),
+                explanation: unmet.shortfall.explanation.clone(),
+                command: unmet.replay.clone(),
+            });
+        }
+        for (row, vacuous) in self.mostly_vacuous() {
+            let first = text::one_line(4 * text::WIDTH, &vacuous.explanation);
+            all.push(Finding {
+                scenario: &row.path,
+                topic: Topic::Vacuous,
+                verdict: SweepVerdict::Vacuous,
+                name: vacuous.signature.clone(),
+                explanation: format!("{}; seed {}: {first}", vacuous.share_of(row.counts.runs), vacuous.seed),
+                command: vacuous.replay.clone(),
+            });
+        }
+        for drift in &self.drifted {
+            let (verdict, command) = match &drift.further_seeds {
+                FurtherSeeds::Failed { replay, .. } => (SweepVerdict::Bug, replay.clone()),
+                FurtherSeeds::NotRun | FurtherSeeds::Inconclusive { .. } => (
+                    SweepVerdict::TooLittleTested,
+                    format!("{} replay {} --current-build", text::dst(), text::quoted(&drift.scenario)),
+                ),
+                FurtherSeeds::Passed if self.strict && !drift.has_programs => {
+                    (SweepVerdict::Drifted, drift.refresh_line())
+                }
+                FurtherSeeds::Passed => continue,
+            };
+            all.push(Finding {
+                scenario: &drift.scenario,
+                topic: Topic::Drift,
+                verdict,
+                name: "drifted".to_owned(),
+                explanation: drift.explanation(),
+                command,
+            });
+        }
+        all
+    }
+}
