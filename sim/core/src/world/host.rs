@@ -16,6 +16,8 @@ pub struct HostUse {
     /// The calls that were declined, although the host might have answered them: see `ProgramsReport::declined`. Each
     /// is listed once, and the most recent comes last.
     pub declined: Vec<String>,
+    /// See `ProgramsReport::probed`.
+    pub probed: BTreeSet<String>,
     /// See `ProgramsReport::hints`.
     pub hints: BTreeSet<String>,
     /// See `ProgramsReport::breakpoint_hits`.

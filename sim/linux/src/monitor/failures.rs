@@ -38,7 +38,7 @@ fn flush_and_last_lines(process: &Process) -> String {
 }
 
 /// The last lines of output, as the end of an explanation.
-pub(super) fn last_lines(process: &Process) -> String {
+pub(crate) fn last_lines(process: &Process) -> String {
     let tail = process.tree.console.tail.borrow();
     let heading = process.tree.console.heading.borrow();
     // If the tail begins in the middle of a stack trace, the message above that trace is shown too.

@@ -443,6 +443,12 @@ impl Child {
         }
     }
 
+    /// Returns the last lines of both output streams below a heading, to be appended to the explanation of a failure.
+    /// The text is empty if the program has printed nothing.
+    pub fn last_output(&self) -> String {
+        self.0.as_deref().map(failures::last_lines).unwrap_or_default()
+    }
+
     /// Describes the goroutines that a [Go test](Program::as_test) has left blocked, with their stacks. The text begins
     /// with `leaked`, so that it can follow the name of the test. Returns `None` if there are none, or if the program
     /// has not terminated yet.

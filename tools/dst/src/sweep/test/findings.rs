@@ -124,10 +124,11 @@ impl Findings {
     }
 
     /// Whether the simulator may be to blame for the failures. That is so if every run with a verdict has failed, each
-    /// after a request that the simulator declined.
+    /// after a request that the simulator declined, even if that may have been only a probe.
     pub(super) fn may_be_unsupported(&self) -> bool {
         let all_failed = self.passed + self.skipped == 0 && !self.failed.is_empty();
-        all_failed && self.failed.iter().all(|report| !report.programs.declined.is_empty())
+        let was_denied = |report: &Report| !report.programs.declined.is_empty() || !report.programs.probed.is_empty();
+        all_failed && self.failed.iter().all(was_denied)
     }
 }
 

@@ -537,7 +537,10 @@ impl<'a> Trial<'a> {
             let why = "it did not end within --timeout, although it passes on the host; raise that limit";
             return Ok(TestStatus::Unknown(format!("seed {}: {why}", first.seed)));
         }
-        if !may_be_unsupported || passes_on_host == Some(false) {
+        // A probe is usually harmless, so it does not excuse a test that hangs on the host too.
+        let is_beyond_probes = failed.iter().all(|report| !report.programs.declined.is_empty());
+        let is_excused = may_be_unsupported && passes_on_host.unwrap_or(is_beyond_probes);
+        if !is_excused {
             if bugs.is_empty() {
                 findings.excuse(Excuse::UnrepeatedHang, 1);
                 return Ok(TestStatus::Unknown(format!(
@@ -557,10 +560,11 @@ impl<'a> Trial<'a> {
             Some(_) => "passed".to_owned(),
             None => format!("did not finish within {}", humantime::format_duration(limit)),
         };
+        let requests = first.programs.probed.iter().chain(&first.programs.declined);
         Ok(TestStatus::Unknown(format!(
             "{} failed after requests that are not simulated: {}\n    a run on the host {host}; to see the failure: {}",
             text::count(failed.len() as u64, "seed"),
-            declined(first),
+            Vec::from_iter(requests.map(String::as_str)).join(", "),
             task.replay_line(first.seed)
         )))
     }

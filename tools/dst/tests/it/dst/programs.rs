@@ -365,7 +365,12 @@ fn what_a_client_prints_is_its_history() {
     ] {
         assert_has(&failure(&printing("", lines)), &[expected]);
     }
-    assert_has(&failure(&printing("args = ['/missing']", &[])), &["program:client-exit", "code 1"]);
+}
+
+#[test]
+fn a_client_that_exits_shows_its_last_output() {
+    let failure = failure(&printing("args = ['/missing']", &[]));
+    assert_has(&failure, &["program:client-exit", "code 1", "its last output:", "No such file"]);
 }
 
 #[test]

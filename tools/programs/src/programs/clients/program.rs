@@ -79,7 +79,9 @@ pub(crate) async fn run(cx: Client<Params>, ClientArgs { args }: ClientArgs) {
 
     match await_exit(&cx, &mut child, &session).await {
         Some(0) => note_effects(ObligationKind::ClientProgram, CLIENT, (session.borrow().operations == 0).into()),
-        Some(code) => report_violation("client-exit", format!("its program exited with code {code}")),
+        Some(code) => {
+            report_violation("client-exit", format!("its program exited with code {code}{}", child.last_output()))
+        }
         None => note_excuse(Excuse::ClientCutOff),
     }
 }

@@ -26,6 +26,14 @@ fn io_setup() -> i64 {
     unsafe { syscall(SYS_IO_SETUP, 1, &mut 0_u64) }
 }
 
+/// Whether the simulator has declined io_uring. Many hosts deny it too, which must not affect the verdict.
+fn lacks_io_uring() -> bool {
+    const SYS_IO_URING_SETUP: i64 = 425;
+    // SAFETY: the array is as large as the parameters of the call.
+    let ring = unsafe { syscall(SYS_IO_URING_SETUP, 1, &mut [0_u64; 15]) };
+    ring < 0 && is_simulated()
+}
+
 fn is_simulated() -> bool {
     fs::read_to_string("/etc/hosts").unwrap().contains("test-0")
 }
@@ -72,6 +80,8 @@ const DEFECTS: &[Defect] = &[
     ("fails_with_and_without_an_excuse", Fails("FAILED"),
         "if sometimes() { io_setup(); } assert!(!is_simulated());"),
     ("needs_a_declined_call", Unknown("io_setup"), "assert!(io_setup() >= 0);"),
+    ("needs_a_probed_call", Unknown("io_uring_setup"), "assert!(!lacks_io_uring());"),
+    ("fails_everywhere_after_a_probed_call", Fails("FAILED"), "lacks_io_uring(); panic!();"),
     ("needs_a_hidden_file", Unknown("/var/lib"), r#"fs::metadata("/var/lib").unwrap();"#),
     ("hangs_without_a_declined_call", Unknown("io_setup"), "if io_setup() < 0 { sleep_forever() }"),
     ("exits_early", Fails("before it finished"), "process::exit(0);"),
