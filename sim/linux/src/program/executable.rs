@@ -8,7 +8,7 @@ use std::sync::{Mutex, PoisonError};
 
 use seedbed_core::programs::{CodeMap, DynExecutable, ExecutableError, Executables, Runtime, UserStreams};
 use serde::{Deserialize, Serialize};
-use toolchains::build::{GoCommand, TestTarget, build_binary};
+use toolchains::build::{BuildOptions, GoCommand, TestTarget, build_binary};
 
 use crate::binfmt::watched_functions;
 use crate::paths::installation;
@@ -23,8 +23,8 @@ pub struct Executable {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Source {
-    /// The directory of a Cargo package or workspace, and a binary target.
-    Cargo(PathBuf, String),
+    /// The directory of a Cargo package or workspace, a binary target, and how it is built.
+    Cargo(PathBuf, String, #[serde(default, skip_serializing_if = "BuildOptions::is_default")] BuildOptions),
     /// The directory in which `cargo test` is run, and its flags. The name says which target is meant.
     Tests(PathBuf, Vec<String>),
     /// The `go` command, and the import path of a package.
@@ -39,7 +39,13 @@ impl Executable {
     /// A binary target of the Cargo package or workspace in the given directory. It is built with the `dev` profile,
     /// counted atomics and the package's own `rustflags`, in the subdirectory `programs` of its target directory.
     pub fn cargo(directory: impl Into<PathBuf>, bin: &str) -> Executable {
-        Executable { name: bin.to_owned(), source: Source::Cargo(directory.into(), bin.to_owned()) }
+        Executable::cargo_with(directory, bin, BuildOptions::default())
+    }
+
+    /// Like [`Executable::cargo`], with other features or another profile. Several builds of one binary need different
+    /// [names](Executable::named).
+    pub fn cargo_with(directory: impl Into<PathBuf>, bin: &str, options: BuildOptions) -> Executable {
+        Executable { name: bin.to_owned(), source: Source::Cargo(directory.into(), bin.to_owned(), options) }
     }
 
     /// The executable of the [`TestTarget`](super::TestTarget) with this name, built as `cargo test` would build it in
@@ -106,7 +112,7 @@ impl Executable {
     fn locate(&self) -> Result<PathBuf, ExecutableError> {
         Linux.check_host()?;
         let path = match &self.source {
-            Source::Cargo(directory, bin) => build_binary(directory, bin, loader::ATOMICS_OBJECT)?,
+            Source::Cargo(directory, bin, options) => build_binary(directory, bin, options, loader::ATOMICS_OBJECT)?,
             Source::Tests(directory, flags) => {
                 let targets = TestTarget::build(directory, flags, loader::ATOMICS_OBJECT)?;
                 let found = targets.into_iter().find(|it| it.name == self.name);

@@ -282,6 +282,6 @@ pub use executable::{Executable, code_map, files_of, interpreter_of, read_host_f
 pub use image::DiskImage;
 pub use loader::ATOMICS_OBJECT;
 pub use seedbed_core::programs::ExecutableError;
-pub use toolchains::build::{GoCommand, GoPackage, TestTarget};
+pub use toolchains::build::{BuildOptions, GoCommand, GoPackage, TestTarget};
 
 pub use crate::host::owners::OWNERS;

@@ -13,6 +13,7 @@ use std::process::{Command, Stdio};
 use std::{env, fs};
 
 use seedbed_core::trace::digest::hash_bytes;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::ExecutableError;
@@ -26,6 +27,47 @@ const NAMES: &str = "-Cforce-frame-pointers=yes -Cstrip=none";
 /// If a build has an explicit target, Cargo passes `--target` to rustc for everything except build scripts and
 /// procedural macros. The wrapper relies on that to leave those two uninstrumented.
 const TARGET: &str = "x86_64-unknown-linux-gnu";
+
+/// The options of Cargo for the build of a binary.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BuildOptions {
+    /// The features to enable.
+    pub features: Vec<String>,
+    /// Whether the default features are disabled.
+    pub no_default_features: bool,
+    /// The profile. The default is `dev`.
+    pub profile: Option<String>,
+}
+
+impl BuildOptions {
+    /// Returns whether no option is set.
+    pub fn is_default(&self) -> bool {
+        *self == BuildOptions::default()
+    }
+
+    /// A name for a directory, which differs between builds with different options. The default build has none.
+    pub fn variant(&self) -> Option<String> {
+        (!self.is_default()).then(|| format!("build-{:08x}", hash_bytes(self.flags().join(" ").as_bytes()) as u32))
+    }
+
+    fn flags(&self) -> Vec<String> {
+        let mut flags = Vec::from_iter(self.features.iter().map(|feature| format!("--features={feature}")));
+        if self.no_default_features {
+            flags.push("--no-default-features".to_owned());
+        }
+        flags.extend(self.profile.iter().map(|profile| format!("--profile={profile}")));
+        flags
+    }
+
+    /// The directory in which Cargo puts the results of the profile.
+    fn profile_directory(&self) -> &str {
+        match self.profile.as_deref() {
+            None | Some("dev" | "test") => "debug",
+            Some("bench") => "release",
+            Some(profile) => profile,
+        }
+    }
+}
 
 /// A workspace that is ready to be built.
 pub(super) struct Workspace {
@@ -68,8 +110,13 @@ impl Workspace {
 
     /// A command of Cargo that builds with counted atomics.
     pub(super) fn cargo(&self, command: &str) -> Command {
+        self.cargo_into(command, &self.target)
+    }
+
+    /// The same with another target directory.
+    fn cargo_into(&self, command: &str, target: &Path) -> Command {
         let mut cargo = tool("cargo", &self.directory);
-        cargo.args([command, "--target", TARGET, "--target-dir"]).arg(&self.target);
+        cargo.args([command, "--target", TARGET, "--target-dir"]).arg(target);
         cargo.env("RUSTC_WRAPPER", self.target.join("wrapper"));
         cargo
     }
@@ -88,16 +135,25 @@ fn tool(name: &str, directory: &Path) -> Command {
 /// # Errors
 ///
 /// Fails if the workspace has no such binary, or the build fails.
-pub fn build_binary(directory: &Path, bin: &str, atomics: &[u8]) -> Result<PathBuf, ExecutableError> {
+pub fn build_binary(
+    directory: &Path,
+    bin: &str,
+    options: &BuildOptions,
+    atomics: &[u8],
+) -> Result<PathBuf, ExecutableError> {
     let failed = |why: String| ExecutableError(format!("cannot build `{bin}` in {}: {why}", directory.display()));
     let workspace = Workspace::open(directory, &[], atomics).map_err(failed)?;
-    let mut cargo = workspace.cargo("build");
+    // In a shared directory, builds of one binary with different features would overwrite each other.
+    let mut target = workspace.target.clone();
+    target.extend(options.variant());
+    let mut cargo = workspace.cargo_into("build", &target);
+    cargo.args(options.flags());
     cargo.args(["--package", package_of(&workspace.metadata, bin).map_err(failed)?, "--bin", bin]);
     if io::stderr().is_terminal() {
         cargo.stderr(Stdio::inherit());
     }
     output(&mut cargo, "").map_err(failed)?;
-    Ok(workspace.target.join(TARGET).join("debug").join(bin))
+    Ok(target.join(TARGET).join(options.profile_directory()).join(bin))
 }
 
 /// The package that has a binary. Naming it keeps the features of the other packages out of the build.

@@ -6,7 +6,7 @@ mod go_helpers;
 mod test_target;
 mod tool;
 
-pub use cargo::build_binary;
+pub use cargo::{BuildOptions, build_binary};
 pub use go::{GoCommand, GoPackage, scratch_directory};
 use seedbed_core::programs::ExecutableError;
 pub use test_target::TestTarget;

@@ -45,8 +45,7 @@ pub(crate) struct Maelstrom(Table);
 
 impl Maelstrom {
     fn executable(&self) -> Option<seedbed_linux::program::Executable> {
-        let text = |key| self.0.get(key)?.as_str();
-        crate::programs::Source { command: text("command"), bin: text("bin") }.executable()
+        crate::programs::Source::in_table(&self.0).executable()
     }
 }
 
@@ -86,7 +85,7 @@ impl System for Maelstrom {
         if let Some(error) = params.first_error() {
             cluster.refuse(error);
         } else if params.executable() != self.executable() {
-            let help = "`command` and `bin` cannot be drawn or changed by a fault";
+            let help = "`command`, `bin` and the options of its build cannot be drawn or changed by a fault";
             cluster.refuse(Diagnostic::error("the executable is not the same in every run").help(help));
         }
     }

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use seedbed::check::transactions::{Isolation, Level, Order};
 use seedbed::scenario::{Diagnostic, suggest};
 use seedbed::{NodeId, Time};
-use seedbed_linux::program::Executable;
+use seedbed_linux::program::{BuildOptions, Executable};
 use serde::{Deserialize, Serialize};
 
 use super::services::Services;
@@ -27,6 +27,14 @@ pub(crate) struct Params {
     /// A binary of a Cargo workspace, as an alternative to `command`: `"NAME"` in the working directory, or
     /// `"DIRECTORY/NAME"`. `dst` builds it with instrumented atomics, so that threads can also be preempted at locks.
     bin: Option<String>,
+    /// The Cargo features with which `bin` is built.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    features: Vec<String>,
+    /// Whether `bin` is built without its default features.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    no_default_features: bool,
+    /// The Cargo profile with which `bin` is built, such as `"release"`. The default is `"dev"`.
+    profile: Option<String>,
     /// The node's command-line arguments.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) args: Vec<String>,
@@ -111,7 +119,12 @@ pub(super) struct Shared {
 
 impl Params {
     fn source(&self) -> Source<'_> {
-        Source { command: self.command.as_deref(), bin: self.bin.as_deref() }
+        let options = BuildOptions {
+            features: self.features.clone(),
+            no_default_features: self.no_default_features,
+            profile: self.profile.clone(),
+        };
+        Source { command: self.command.as_deref(), bin: self.bin.as_deref(), options }
     }
 
     pub(super) fn executable(&self) -> Option<Executable> {

@@ -114,7 +114,8 @@ impl Programs {
         for (name, role) in self.roles() {
             let versions = entries(role.get("versions")).filter_map(|(_, command)| command.as_str()).map(installed);
             if self.image_of(name).is_none() {
-                all.extend(Source::in_table(role).executable().into_iter().chain(versions));
+                all.extend(role.as_table().and_then(|table| Source::in_table(table).executable()));
+                all.extend(versions);
             }
             for requests in requests_of(role) {
                 add_commands(requests, name, &mut commands);

@@ -394,6 +394,8 @@ fn each_invalid_input_is_one_error() {
         (server("comand = \"cat\""), 7, "did you mean `command`?"),
         (server("command = { one_of = [\"cat\", \"date\"] }"), 6, "`roles.server` is not the same in every run"),
         (cat("bin = \"cat\""), 8, "`bin` has no effect"),
+        (cat("features = ['server']"), 8, "`features` has no effect"),
+        (cat("profile = 'release'"), 8, "`profile` has no effect"),
         (cat("count = 0"), 8, "expected 1 to 100, found 0"),
         (cat("args = [\"a\", \"{pers}\"]"), 8, "did you mean `peers`?"),
         (cat("ready.line = \"(\""), 8, "expected a regular expression"),
@@ -501,4 +503,27 @@ fn a_role_mounts_a_directory_and_its_bundle_keeps_the_times_of_the_files() {
 
     let relative = on(&format!("{CACHE}files.app.host = 'app'\n{REDIS}"), "check FILE").expect(Exit::BadInput);
     assert_has(&format!("{}{}", relative.out, relative.err), &["expected an absolute path", "found `app`"]);
+}
+
+#[test]
+fn roles_build_one_binary_with_their_own_features_and_profiles() {
+    let package = tempfile::tempdir().unwrap();
+    let manifest = "package = { name = 'gated', edition = '2024' }
+        features = { default = ['usual'], usual = [], server = [] }
+        bin = [{ name = 'gated', path = 'main.rs', required-features = ['server'] }]
+        [workspace]";
+    let source = r#"fn main() {
+        println!("usual: {}, debug: {}", cfg!(feature = "usual"), cfg!(debug_assertions));
+        std::thread::sleep(std::time::Duration::from_secs(999));
+    }"#;
+    std::fs::write(package.path().join("Cargo.toml"), manifest).unwrap();
+    std::fs::write(package.path().join("main.rs"), source).unwrap();
+
+    let mut scenario = format!("{CACHE}{REDIS}");
+    let bin = package.path().join("gated");
+    for (role, key) in [("plain", ""), ("bare", "no_default_features = true"), ("fast", "profile = 'release'")] {
+        scenario += &format!("[system.roles.{role}]\nbin = {bin:?}\nfeatures = ['server']\n{key}\n");
+    }
+    let printed = on(&scenario, "replay FILE 1 --kind log").out;
+    assert_has(&printed, &["usual: true, debug: true", "usual: false, debug: true", "usual: true, debug: false"]);
 }

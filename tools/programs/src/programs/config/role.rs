@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use check::jepsen::Model;
 use schemars::JsonSchema;
 use seedbed::scenario::Diagnostic;
-use seedbed_linux::program::Executable;
+use seedbed_linux::program::{BuildOptions, Executable};
 use serde::{Deserialize, Serialize};
 
 use super::connect::Connect;
@@ -32,6 +32,14 @@ pub(crate) struct Role {
     /// A binary of a Cargo workspace, as an alternative to `command`: `"NAME"` in the working directory, or
     /// `"DIRECTORY/NAME"`. `dst` builds it with instrumented atomics, so that threads can also be preempted at locks.
     bin: Option<String>,
+    /// The Cargo features with which `bin` is built.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    features: Vec<String>,
+    /// Whether `bin` is built without its default features.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    no_default_features: bool,
+    /// The Cargo profile with which `bin` is built, such as `"release"`. The default is `"dev"`.
+    profile: Option<String>,
     /// The container image that lies below the disk of each node, and in which all commands on the node are looked up.
     /// A value that begins with `.` or `/` is the path of an OCI layout, an archive or a plain root directory. Any
     /// other is a reference for Docker, Podman or Skopeo. `command` replaces the image's entry point and its command,
@@ -152,38 +160,61 @@ pub(crate) fn installed(command: &str) -> Executable {
 }
 
 /// The keys that say where an executable comes from.
-#[derive(Clone, Copy)]
 pub(crate) struct Source<'a> {
     pub command: Option<&'a str>,
     pub bin: Option<&'a str>,
+    pub options: BuildOptions,
 }
 
 impl<'a> Source<'a> {
-    /// Reads the keys from a table that has not been validated. A value that is not a string counts as absent.
-    pub(crate) fn in_table(table: &'a toml::Value) -> Source<'a> {
-        let text = |key| table.get(key)?.as_str();
-        Source { command: text("command"), bin: text("bin") }
+    /// Reads the keys from a table that has not been validated. A value of a wrong type counts as absent.
+    pub(crate) fn in_table(table: &'a toml::Table) -> Source<'a> {
+        let text = |key: &str| table.get(key).and_then(toml::Value::as_str);
+        let features = table.get("features").and_then(toml::Value::as_array).into_iter().flatten();
+        let options = BuildOptions {
+            features: features.filter_map(toml::Value::as_str).map(str::to_owned).collect(),
+            no_default_features: table.get("no_default_features").and_then(toml::Value::as_bool).unwrap_or(false),
+            profile: text("profile").map(str::to_owned),
+        };
+        Source { command: text("command"), bin: text("bin"), options }
     }
 
     pub(crate) fn executable(self) -> Option<Executable> {
-        match self {
-            Source { command: Some(command), .. } => Some(installed(command)),
-            Source { bin, .. } => bin.map(|bin| {
-                let (workspace, name) = bin.rsplit_once('/').unwrap_or((".", bin));
-                Executable::cargo(workspace, name).named(bin)
-            }),
+        if let Some(command) = self.command {
+            return Some(installed(command));
         }
+        let bin = self.bin?;
+        let (workspace, target) = bin.rsplit_once('/').unwrap_or((".", bin));
+        // Two roles may build one binary differently. Signatures have only the last component of the name.
+        let name = match self.options.variant() {
+            Some(variant) => format!("{workspace}/{variant}/{target}"),
+            None => bin.to_owned(),
+        };
+        Some(Executable::cargo_with(workspace, target, self.options).named(&name))
     }
 
     /// The key that has no effect, if there is one, and why.
     pub(crate) fn first_error(self) -> Option<(&'static str, &'static str)> {
-        (self.command.is_some() && self.bin.is_some()).then_some(("bin", "use either `command` or `bin`"))
+        if self.bin.is_some() {
+            return self.command.map(|_| ("bin", "use either `command` or `bin`"));
+        }
+        let key = first_set([
+            ("features", !self.options.features.is_empty()),
+            ("no_default_features", self.options.no_default_features),
+            ("profile", self.options.profile.is_some()),
+        ])?;
+        Some((key, "it needs `bin`"))
     }
 }
 
 impl Role {
     fn source(&self) -> Source<'_> {
-        Source { command: self.command.as_deref(), bin: self.bin.as_deref() }
+        let options = BuildOptions {
+            features: self.features.clone(),
+            no_default_features: self.no_default_features,
+            profile: self.profile.clone(),
+        };
+        Source { command: self.command.as_deref(), bin: self.bin.as_deref(), options }
     }
 
     pub(crate) fn executable(&self) -> Option<Executable> {
