@@ -21,6 +21,9 @@ pub struct EventKind {
     pub fields: &'static [&'static str],
     /// The types of the fields, as they are written in Rust.
     pub types: &'static [&'static str],
+    /// The full names of the same types, in which aliases are resolved. A constant cannot call `type_name`.
+    #[doc(hidden)]
+    pub resolved_types: &'static [fn() -> &'static str],
     /// The module that declares the event.
     pub module: &'static str,
 }
@@ -111,6 +114,7 @@ macro_rules! event {
                     doc: concat!($($crate::doc_line!($($attribute)*)),*),
                     fields: &[$(stringify!($field)),*],
                     types: &[$(stringify!($field_type)),*],
+                    resolved_types: &[$(::core::any::type_name::<$field_type>),*],
                     module: module_path!(),
                 };
                 &KIND

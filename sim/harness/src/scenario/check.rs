@@ -11,6 +11,7 @@ use seedbed_core::fault::Fault;
 use toml::{Table, Value};
 
 use super::error::{Diagnostic, ScenarioError, nearest, suggest};
+use super::fields::{FieldType, is_reference};
 use super::locate::{Item, Places};
 use super::max_down::MaxDown;
 use super::parse::Scenario;
@@ -18,7 +19,7 @@ use super::plan::{CrashStatesTable, Panics, Plan, What, WorkloadTable};
 use super::target::{Target, Targets, ZONES};
 use super::translate::diagnostic;
 use super::when::{Awaited, MessagePattern, When};
-use crate::system::{Description, Instance, NodeSpec, OPERATOR};
+use crate::system::{Description, EventInfo, Instance, NodeSpec, OPERATOR};
 
 /// Compares the names in a plan with those of its system. `nodes` are the cluster's.
 ///
@@ -65,6 +66,7 @@ pub(super) fn unknown_names(
         }
         for (_, when, span) in rule.triggers() {
             names.when(when, &span);
+            names.field_references(when, plan, &span);
         }
     }
     names.crash_states(plan);
@@ -238,11 +240,45 @@ impl Names<'_> {
         let names: Vec<String> = events.iter().map(|event| event.name.clone()).collect();
         self.known("event", "events", event, &names, self.find(span, Item::Text(event)));
         let Some(info) = events.iter().find(|info| info.name == event) else { return };
-        for field in fields.keys().filter(|field| info.fields.iter().all(|known| known != *field)) {
-            let help = suggest(field, "its fields", info.fields.iter().map(|known| &**known));
-            let problem = Diagnostic::error(format!("the event `{event}` has no field `{field}`"));
+        for (field, value) in fields {
             let place = self.find(span, Item::Key(field));
+            self.known_field(info, field, place.clone());
+            let Some(expected) = FieldType::of(info, field) else { continue };
+            if !is_reference(value) && !expected.admits(value) {
+                let problem = Diagnostic::error(format!("expected {}, found {value}", expected.describe()));
+                let help = "give it a value of that type, or refer to an earlier match with { same_as = \"FAULT\" }";
+                self.report(problem.at(place).label(format!("`{event}` never has this value")).help(help));
+            }
+        }
+    }
+
+    fn known_field(&mut self, event: &EventInfo, field: &str, place: Range<usize>) {
+        if event.fields.iter().all(|known| *known != field) {
+            let help = suggest(field, "its fields", event.fields.iter().map(|known| &**known));
+            let problem = Diagnostic::error(format!("the event `{}` has no field `{field}`", event.name));
             self.report(problem.at(place).label("not a field of this event").help(help));
+        }
+    }
+
+    /// Checks that the events to which `where` refers have these fields, and with the right types.
+    fn field_references(&mut self, when: &When, plan: &Plan, span: &Range<usize>) {
+        let events = &self.description.events;
+        let event_of = |when: &When| events.iter().find(|event| Some(&event.name) == when.event.as_ref());
+        for reference in when.field_references() {
+            let mut rules = plan.faults.iter();
+            let rule = rules.find(|rule| rule.name.as_ref().is_some_and(|name| name.get_ref() == reference.rule));
+            let Some(earlier) = rule.and_then(|rule| event_of(rule.when.as_ref()?.get_ref())) else { continue };
+            let place = self.find(span, Item::Key(reference.key));
+            self.known_field(earlier, reference.field, place.clone());
+            if let Some(expected) = event_of(when).and_then(|event| FieldType::of(event, reference.key))
+                && let Some(found) = FieldType::of(earlier, reference.field)
+                && found != expected
+            {
+                let problem =
+                    Diagnostic::error(format!("expected {}, found {}", expected.describe(), found.describe()));
+                let label = format!("`{}` of `{}` has another type", reference.field, earlier.name);
+                self.report(problem.at(place).label(label).help("choose a field of the same type with `field`"));
+            }
         }
     }
 

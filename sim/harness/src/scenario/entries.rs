@@ -7,10 +7,11 @@ use serde::de::value::{Error, StrDeserializer};
 use toml::Spanned;
 
 use super::error::Diagnostic;
+use super::fields::SAME_AS;
 use super::target::Target;
 use crate::document::{Table, Value};
 
-/// Drops the entries that have `enabled = false`, and the faults that wait for a dropped one or refer to its nodes.
+/// Drops the entries that have `enabled = false`, and the faults that wait for a dropped one or refer to it.
 /// Faults that have no name get their position in the file, `fault-1`, before any is dropped.
 pub(super) fn remove_disabled(root: &mut Table) -> Vec<Diagnostic> {
     name_faults(root);
@@ -47,13 +48,14 @@ pub(super) fn remove_disabled(root: &mut Table) -> Vec<Diagnostic> {
     problems
 }
 
-/// Whether a value contains a target that refers to one of these faults.
+/// Whether a value contains a target or a field that refers to one of these faults.
 fn refers_to(value: &Value, faults: &Set<String>) -> bool {
     match value {
         Value::String(text) if faults.iter().any(|fault| text.contains(fault.as_str())) => {
             text.parse().is_ok_and(|target: Target| target.references().any(|(_, fault)| faults.contains(fault)))
         }
         Value::Array(array) => array.iter().any(|value| refers_to(value.get_ref(), faults)),
+        Value::Table(table) if text(table, SAME_AS).is_some_and(|name| faults.contains(&name)) => true,
         Value::Table(table) => table.values().any(|value| refers_to(value.get_ref(), faults)),
         _ => false,
     }

@@ -13,6 +13,7 @@ mod draw;
 mod entries;
 mod error;
 mod examine;
+pub(crate) mod fields;
 mod file;
 pub(crate) mod freeze;
 mod known;

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use seedbed_core::api::event::{EVENTS, EventKind};
+use seedbed_core::api::event::EVENTS;
 use seedbed_core::api::net::LinkPatch;
 use seedbed_core::api::probe::{PROBES, ProbeKind};
 use seedbed_core::base::collections::{Map, Set};
@@ -18,13 +18,14 @@ use super::budget::Nodes;
 use super::counters::{Availability, counted, counted_as};
 use super::entries::phase;
 use super::error::{Diagnostic, suggest};
+use super::fields::FieldType;
 use super::known::setting;
 use super::locate::{Item, Places, key_at, table_at, value_at};
 use super::plan::{Action, DECLARED, FaultRule, Plan, What};
 use super::target::{Count, Target, Targets};
 use super::when::When;
 use crate::document::{Table, Value};
-use crate::system::{Description, EventInfo, Instance};
+use crate::system::{Description, Instance};
 
 /// The warnings of one scenario, accumulated over samples.
 pub(super) struct Warnings<'a> {
@@ -449,9 +450,8 @@ impl Linter<'_, '_> {
         let events = &self.description.events;
         let Some(event) = events.iter().find(|event| Some(&event.name) == when.event.as_ref()) else { return };
         for (field, wanted) in &when.fields {
-            let Some(kind) = type_of(event, field) else { continue };
             let place = self.warnings.places.of_item(Item::Key(field), span);
-            if EventKind::is_node(kind)
+            if FieldType::of(event, field) == Some(FieldType::Node)
                 && let Some(name) = wanted.as_str()
             {
                 let names = || self.cluster.names();
@@ -462,13 +462,7 @@ impl Linter<'_, '_> {
                         .label("no node of this scenario has that name")
                         .help(help)
                 });
-                continue;
             }
-            self.note(place, "where", !may_be(kind, wanted), || {
-                Diagnostic::warning(format!("`{field}` is never {wanted}"))
-                    .label(format!("its type in `{}` is {kind}", event.name))
-                    .help("give it a value of that type")
-            });
         }
     }
 
@@ -514,24 +508,5 @@ fn injects(what: &What, name: &str) -> bool {
     match what {
         What::Fault(fault) => fault.name() == name,
         What::Nemesis(nemesis) => nemesis.fault_name() == name,
-    }
-}
-
-/// The Rust type of a field.
-fn type_of(event: &EventInfo, field: &str) -> Option<&'static str> {
-    let index = event.fields.iter().position(|known| *known == field)?;
-    event.types.get(index).copied()
-}
-
-/// Whether a field of this Rust type can have the value. An unknown type allows every value.
-fn may_be(kind: &str, value: &toml::Value) -> bool {
-    let plain: String = kind.chars().filter(|c| !c.is_whitespace()).collect();
-    let plain = plain.strip_prefix("Option<").and_then(|rest| rest.strip_suffix('>')).unwrap_or(&plain);
-    match plain {
-        "u8" | "u16" | "u32" | "u64" | "usize" | "i8" | "i16" | "i32" | "i64" | "isize" => value.is_integer(),
-        _ if EventKind::is_node(kind) => value.is_integer(),
-        "bool" => value.is_bool(),
-        "String" | "&'staticstr" | "Rc<str>" => value.is_str(),
-        _ => true,
     }
 }

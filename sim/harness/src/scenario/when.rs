@@ -11,6 +11,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::fields::FieldReference;
 use super::schema;
 use super::target::Targets;
 
@@ -48,7 +49,8 @@ pub struct When {
     /// any characters.
     pub group: Option<String>,
     /// Matches only events and messages whose fields have these values. For a system call, the only field is `path`, in
-    /// which `*` matches any characters.
+    /// which `*` matches any characters. The value `{ same_as = NAME }` stands for that of the same field in the match
+    /// at which the fault `NAME` has fired, and `{ same_as = NAME, field = FIELD }` for that of another field.
     #[serde(rename = "where", skip_serializing_if = "toml::Table::is_empty")]
     #[schemars(with = "schema::Table")]
     pub fields: toml::Table,
@@ -144,6 +146,11 @@ impl When {
             self.function.as_deref().map(Awaited::Function),
         ];
         all.into_iter().flatten()
+    }
+
+    /// The entries of `where` that refer to earlier matches.
+    pub(crate) fn field_references(&self) -> impl Iterator<Item = FieldReference<'_>> {
+        self.fields.iter().filter_map(|(key, value)| FieldReference::read(key, value))
     }
 
     /// The pattern of the messages that it waits for.

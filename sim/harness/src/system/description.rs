@@ -104,6 +104,9 @@ pub struct EventInfo {
     pub fields: Vec<Cow<'static, str>>,
     /// The types of its fields, as written in Rust. The list is empty for an event that has no Rust type.
     pub types: &'static [&'static str],
+    /// The full names of the same types, in which aliases are resolved.
+    #[serde(skip)]
+    pub resolved_types: Vec<&'static str>,
     /// Whether a run fails if this event never occurs. A bound for the event in `[expect.run]` overrides this.
     #[serde(skip)]
     pub is_required: bool,
@@ -122,6 +125,7 @@ impl Description {
             doc: kind.summary(),
             fields,
             types: kind.types,
+            resolved_types: kind.resolved_types.iter().map(|name| name()).collect(),
             is_required: false,
         });
     }

@@ -81,7 +81,7 @@ pub(super) struct State {
     pub injected: Vec<InjectedFault>,
     /// The rules that matched while a fault was being applied, each with the node and the narrowed trigger of its
     /// match. They fire afterwards.
-    pub waiting: Vec<(usize, NodeId, toml::Table)>,
+    pub waiting: Vec<(usize, Matched, toml::Table)>,
     pub applying: bool,
     /// The nemesis whose step is being applied.
     pub stepping: Option<u32>,

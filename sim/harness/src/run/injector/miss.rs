@@ -50,6 +50,11 @@ impl Rule {
         let place = format!("on {}{peer} at {}", found.node.name(), Stamp(world::now()));
         let detail = match unmet {
             Condition::Group => found.group.map(|group| format!("it concerned {}", group.name())),
+            Condition::Where if candidate.wrong_field.is_none() => {
+                let references = self.trigger(edge).field_references();
+                let each = references.map(|it| format!("`{}` was not the `{}` of `{}`", it.key, it.field, it.rule));
+                Some(Vec::from_iter(each).join(", or "))
+            }
             _ => candidate.wrong_field.clone(),
         };
         self.misses[edge as usize] = Some(Miss { unmet, place, detail });

@@ -16,6 +16,7 @@ mod log;
 mod miss;
 mod occurrences;
 mod parameters;
+mod references;
 mod rule;
 mod targets;
 mod triggers;

@@ -13,10 +13,10 @@ use seedbed_core::world;
 use toml::{Table, Value};
 
 use super::fire::Point;
-use super::targets::Matched;
 use super::triggers::{Candidate, Match, wrong_field};
 use super::{Injector, Rule};
 use crate::scenario::FaultRule;
+use crate::scenario::fields::is_reference;
 use crate::scenario::when::{Awaited, Edge, MessagePattern, PATH, When, prefix_in};
 
 /// What a trigger keeps in order to match occurrences.
@@ -41,6 +41,8 @@ pub(in crate::run) fn watch_of<'a>(rules: impl IntoIterator<Item = &'a FaultRule
 
 fn watch_for(when: &When) -> Watch {
     let mut watch = Watch { message_fields: when.message().is_some() && !when.fields.is_empty(), ..Watch::default() };
+    // The earlier match may be a message whose own trigger needs no fields.
+    watch.message_fields |= when.field_references().next().is_some();
     match when.awaited().next().expect("a trigger waits for something") {
         Awaited::Event(_) | Awaited::Op(_) => {}
         Awaited::Reply(_) => watch.replies = true,
@@ -96,16 +98,18 @@ impl Injector {
                 let is_listening = state.is_listening(index, edge);
                 is_listening.then(|| state.rules[index].candidate(edge, occurrence, found, now)).flatten()
             };
-            if !candidate.is_some_and(|candidate| self.is_triggered(index, edge, &candidate, now)) {
+            let Some(candidate) = candidate else { continue };
+            if !self.is_triggered(index, edge, &candidate, now) {
                 continue;
             }
+            let matched = self.state.borrow_mut().rules[index].remember(candidate);
             self.state.borrow_mut().is_at_occurrence = true;
             let delay = self.state.borrow().rules[index].rule.delay.nanos();
             if delay > 0 {
-                self.state.borrow_mut().schedule_triggered(now + delay, index, Matched { node, peer });
+                self.state.borrow_mut().schedule_triggered(now + delay, index, matched);
             } else {
                 let narrowed = self.state.borrow().rules[index].narrowed_to(Some(occurrence), found);
-                self.fire(index, Point::Match(&narrowed), Some(Matched { node, peer }));
+                self.fire(index, Point::Match(&narrowed), Some(matched));
             }
             self.state.borrow_mut().is_at_occurrence = false;
         }
@@ -138,15 +142,22 @@ impl Rule {
         if wrong_field.is_none() {
             matcher.note(found, now);
         }
-        Some(Candidate { found, wrong_field })
+        let fields = self.compared_fields(edge, |name| {
+            let (Occurrence::Sent(message) | Occurrence::Delivered(message)) = occurrence else { return None };
+            let data = message.data()?;
+            Value::try_from(first_field(&data, name)?).ok()
+        });
+        Some(Candidate { found, wrong_field, fields })
     }
 
     /// The trigger that finds the latest match again, if it is armed at the beginning of this nanosecond: for
     /// example, the n-th message of this type from this node to that one. An event or an invocation is no `occurrence`.
     pub(super) fn narrowed_to(&self, occurrence: Option<Occurrence<'_>>, found: Match) -> Table {
         let when = self.trigger(Edge::When);
-        let mut narrowed = Table::try_from(When { nth: None, node: None, peer: None, group: None, ..when.clone() })
-            .expect("what was read from TOML can be written as TOML");
+        let mut plain = When { nth: None, node: None, peer: None, group: None, ..when.clone() };
+        // A frozen run may lack the rule that a reference names, so matches are counted regardless of references.
+        plain.fields.retain(|_, value| !is_reference(value));
+        let mut narrowed = Table::try_from(plain).expect("what was read from TOML can be written as TOML");
         if occurrence.is_none() {
             // Events are counted whatever their fields, so that the shrinker can count them in a trace.
             narrowed.remove("where");

@@ -12,6 +12,7 @@ use twox_hash::XxHash3_64;
 
 use super::miss::Miss;
 use super::occurrences::Matcher;
+use super::references::FieldValues;
 use super::targets::Involved;
 use crate::scenario::plan::{Action, Every, FOREVER_NS, FaultRule, What};
 use crate::scenario::when::{Edge, When};
@@ -78,13 +79,20 @@ pub(crate) struct Rule {
     pub(super) has_occurred_in_setup: bool,
     /// The nodes of the latest firing, to which targets can refer.
     pub(super) involved: Involved,
+    /// The fields of `when` that triggers refer to, and their values in each match that has triggered the rule.
+    pub(super) referred_fields: Vec<String>,
+    pub(super) remembered: Vec<FieldValues>,
 }
 
 impl Rule {
     /// The rules of a plan. Planning has given each a name.
     pub(crate) fn all(rules: &[FaultRule], seed: Seed) -> Vec<Rule> {
+        let triggers = rules.iter().flat_map(FaultRule::triggers);
+        let references = Vec::from_iter(triggers.flat_map(|(_, when, _)| when.field_references()));
         let one = |(i, rule): (usize, &FaultRule)| {
             let name = rule.name.as_ref().map_or_else(|| format!("fault-{}", i + 1), |name| name.get_ref().clone());
+            let referring = references.iter().filter(|reference| reference.rule == name);
+            let referred_fields = referring.map(|reference| reference.field.to_owned()).collect();
             Rule {
                 key: seed.key(Purpose::Nemesis, &name),
                 name,
@@ -106,6 +114,8 @@ impl Rule {
                 misses: Default::default(),
                 has_occurred_in_setup: false,
                 involved: Involved { rule: i, matched: None, victims: Vec::new() },
+                referred_fields,
+                remembered: Vec::new(),
             }
         };
         rules.iter().enumerate().map(one).collect()

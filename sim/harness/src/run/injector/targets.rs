@@ -21,6 +21,8 @@ pub(super) struct Matched {
     pub node: NodeId,
     /// The other end, if it has matched a message.
     pub peer: Option<NodeId>,
+    /// The index of its fields among those that its rule has remembered, if any trigger refers to them.
+    pub fields: Option<usize>,
 }
 
 /// The nodes that have a part in one firing of a rule.

@@ -14,8 +14,10 @@ use super::Injector;
 use super::agenda::State;
 use super::fire::Point;
 use super::miss::Condition;
-use super::targets::{Involved, Matched};
+use super::references::FieldValues;
+use super::targets::Involved;
 use crate::scenario::Targets;
+use crate::scenario::fields::is_reference;
 use crate::scenario::when::{Edge, When};
 
 /// Where something has happened that a trigger waits for.
@@ -32,8 +34,10 @@ pub(super) struct Match {
 /// Something that a trigger waits for, before its other keys have narrowed it.
 pub(super) struct Candidate {
     pub found: Match,
-    /// How it fails `where`, if it does.
+    /// How it fails the plain values of `where`, if it does.
     pub wrong_field: Option<String>,
+    /// The fields that have a part in references.
+    pub fields: FieldValues,
 }
 
 impl Injector {
@@ -71,7 +75,7 @@ impl Injector {
     /// Handles an event or an operation that a trigger waits for.
     fn observed(&self, index: usize, edge: Edge, moment: &Moment, event: Option<(Option<&EventKind>, &dyn AnyEvent)>) {
         let found = Match { node: moment.node, group: Some(moment.group), peer: None, message_type: None };
-        let wrong_field = {
+        let candidate = {
             let mut state = self.state.borrow_mut();
             if !state.is_listening(index, edge) {
                 return;
@@ -83,28 +87,26 @@ impl Injector {
                 wrong_field(wanted, |name| Some((fields.get(name)?.clone(), kind.is_some_and(|it| it.has_node(name)))))
             });
             rule.matchers[edge as usize].note(found, moment.at_ns);
-            wrong_field
+            let fields = rule.compared_fields(edge, |name| event.and_then(|(_, event)| event.fields().remove(name)));
+            Candidate { found, wrong_field, fields }
         };
-        if !self.is_triggered(index, edge, &Candidate { found, wrong_field }, moment.at_ns) {
+        if !self.is_triggered(index, edge, &candidate, moment.at_ns) {
             return;
         }
         {
             let mut state = self.state.borrow_mut();
+            let matched = state.rules[index].remember(candidate);
             let delay = state.rules[index].rule.delay.nanos();
             // Outside of a poll the fault goes through the agenda, which gives all faults of this nanosecond the same
             // order as in a frozen run. The crash that a fault at an occurrence causes has no place in its poll either.
             if delay > 0 || !moment.is_in_poll || state.is_at_occurrence {
-                return state.schedule_triggered(
-                    moment.at_ns + delay,
-                    index,
-                    Matched { node: moment.node, peer: None },
-                );
+                return state.schedule_triggered(moment.at_ns + delay, index, matched);
             }
             // An event that a fault causes, such as `sim.crashed`, has the moment of that fault. With the same trigger,
             // each of the two faults can be removed from a frozen run without the other.
             let of_cause = state.injected.last().filter(|_| state.applying).and_then(|cause| cause.when.clone());
             let narrowed = of_cause.unwrap_or_else(|| state.rules[index].narrowed_to(None, found));
-            state.waiting.push((index, moment.node, narrowed));
+            state.waiting.push((index, matched, narrowed));
             if state.applying {
                 return;
             }
@@ -146,7 +148,12 @@ impl Injector {
             _ => true,
         };
         let group = || group.map_or_else(|| self.roster.nodes[node.index()].group.clone(), GroupId::name);
-        if candidate.wrong_field.is_some() {
+        let is_as_before = when.field_references().all(|reference| {
+            let state = self.state.borrow();
+            let found = candidate.fields.get(reference.key);
+            found.is_some() && found == state.referred_value(reference, about)
+        });
+        if candidate.wrong_field.is_some() || !is_as_before {
             Some(Condition::Where)
         } else if !is_among(&when.node, Some(node)) {
             Some(Condition::Node)
@@ -174,8 +181,8 @@ impl Injector {
                 let mut state = self.state.borrow_mut();
                 if state.applying || state.waiting.is_empty() { None } else { Some(state.waiting.remove(0)) }
             };
-            let Some((rule, node, narrowed)) = next else { return };
-            self.fire(rule, Point::Match(&narrowed), Some(Matched { node, peer: None }));
+            let Some((rule, matched, narrowed)) = next else { return };
+            self.fire(rule, Point::Match(&narrowed), Some(matched));
         }
     }
 }
@@ -220,9 +227,9 @@ fn has_occurred(event: &str) -> bool {
 }
 
 /// Describes the first field that lacks its `wanted` value. `find` returns a field, and whether it holds a node, which
-/// may be wanted by name.
+/// may be wanted by name. References are left out, since their values differ between the faults of a rule.
 pub(super) fn wrong_field(wanted: &Table, find: impl Fn(&str) -> Option<(Value, bool)>) -> Option<String> {
-    wanted.iter().find_map(|(name, wanted)| {
+    wanted.iter().filter(|(_, wanted)| !is_reference(wanted)).find_map(|(name, wanted)| {
         let found = match find(name) {
             None => return Some(format!("it had no field `{name}`")),
             Some((Value::Integer(index), true)) if wanted.is_str() => {

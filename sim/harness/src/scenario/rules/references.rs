@@ -7,9 +7,11 @@ use toml::Spanned;
 
 use super::Rules;
 use crate::scenario::error::suggest;
+use crate::scenario::fields::{FieldReference, is_reference};
+use crate::scenario::locate::Item;
 use crate::scenario::plan::{FaultRule, What};
 use crate::scenario::target::{Party, Targets};
-use crate::scenario::when::Until;
+use crate::scenario::when::{Edge, Until, When};
 
 impl Rules<'_> {
     /// Checks that names are unique, and that each reference is to a fault that can serve it.
@@ -38,9 +40,51 @@ impl Rules<'_> {
             for targets in rule.what.get_ref().all().into_iter().flat_map(What::targets) {
                 self.parties(targets, &rule.what.span(), &rules);
             }
+            self.cycles_of_triggers(name.get_ref(), rule, &rules);
             for (_, when, span) in rule.triggers() {
+                self.field_references(when, &span, &rules);
                 when.node.iter().chain(&when.peer).for_each(|targets| self.parties(targets, &span, &rules));
             }
+        }
+    }
+
+    /// Checks values such as `{ same_as = "snapshot" }`.
+    fn field_references(&mut self, when: &When, within: &Range<usize>, rules: &Map<&str, &FaultRule>) {
+        for (key, value) in when.fields.iter().filter(|(_, value)| is_reference(value)) {
+            let span = self.places.of_item(Item::Key(key), within);
+            let Some(reference) = FieldReference::read(key, value) else {
+                let help = "for example: { same_as = \"lease\", field = \"chunk\" }";
+                self.report("malformed reference", span, "expected the name of a fault, and perhaps a `field`", help);
+                continue;
+            };
+            let Some(rule) = rules.get(reference.rule) else {
+                self.unknown_fault(reference.rule, span, rules.keys().copied());
+                continue;
+            };
+            let earlier = rule.when.as_ref().map(Spanned::get_ref);
+            let has_fields = earlier.is_some_and(|when| when.event.is_some() || when.message().is_some());
+            if !has_fields && !self.suppressed.has_lost_triggers() {
+                let help = "refer to a fault whose `when` has `event`, `sent` or `delivered`";
+                self.report(format!("`{}` matches no fields", reference.rule), span, "this never has a value", help);
+            }
+        }
+    }
+
+    /// Checks that the `when` and the `until` of the fault `name` do not wait for their own consequences.
+    fn cycles_of_triggers(&mut self, name: &str, rule: &FaultRule, rules: &Map<&str, &FaultRule>) {
+        if let Some(when) = &rule.when
+            && awaited_by_fields(rule, Edge::When).into_iter().any(|first| needs(first, Stage::Begin(name), rules))
+        {
+            let help = "`same_as` in `when` must name another fault, which can fire before this one";
+            self.report("faults wait for each other", when.span(), "this forms a cycle", help);
+        }
+        // An `until` that names its own fault has an error already.
+        let end = Stage::End(name);
+        if let Some(until) = &rule.until
+            && awaited_by_until(rule).into_iter().any(|first| first != end && needs(first, end, rules))
+        {
+            let help = "limit this fault with `for`, or end it at something else";
+            self.report("faults wait for each other", until.span(), "this forms a cycle", help);
         }
     }
 
@@ -75,7 +119,9 @@ impl Rules<'_> {
 
     /// Checks the `after` of the fault `name`.
     fn after(&mut self, name: &Spanned<String>, after: &Spanned<String>, rules: &Map<&str, &FaultRule>) {
-        if self.referred_rule(name, after, rules).is_some() && in_cycle(name.get_ref(), after.get_ref(), rules) {
+        if self.referred_rule(name, after, rules).is_some()
+            && needs(Stage::End(after.get_ref()), Stage::Begin(name.get_ref()), rules)
+        {
             let help = "trigger one of them with `at`, `every` or `when`";
             self.report("faults wait for each other", after.span(), "this forms a cycle", help);
         }
@@ -87,7 +133,7 @@ impl Rules<'_> {
         if other.what.get_ref().all().iter().all(|what| what.is_momentary()) {
             let title = format!("`{during}` is never active: it has no duration");
             self.report(title, during.span(), "expected a fault that lasts", "use `after` to follow it");
-        } else if in_cycle(name.get_ref(), during.get_ref(), rules) {
+        } else if needs(Stage::Begin(during.get_ref()), Stage::Begin(name.get_ref()), rules) {
             let help = "make one of them independent of the others";
             self.report("faults wait for each other", during.span(), "this forms a cycle", help);
         }
@@ -119,18 +165,55 @@ impl Rules<'_> {
     }
 }
 
-/// Whether the chain of `after` and `while` from `first` leads back to the fault `name`.
-fn in_cycle(name: &str, first: &str, rules: &Map<&str, &FaultRule>) -> bool {
-    let (mut seen, mut ahead) = (Set::new(), vec![first]);
-    while let Some(at) = ahead.pop() {
-        if at == name {
+/// The first beginning or the first end of the fault with a name. They are told apart because a fault may well last
+/// until the end of one that waits for its beginning.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+enum Stage<'a> {
+    Begin(&'a str),
+    End(&'a str),
+}
+
+/// Whether `first` cannot be reached without `needed`.
+fn needs<'a>(first: Stage<'a>, needed: Stage<'a>, rules: &Map<&'a str, &'a FaultRule>) -> bool {
+    let mut seen = Set::new();
+    let mut ahead = vec![first];
+    while let Some(stage) = ahead.pop() {
+        if stage == needed {
             return true;
         }
-        if seen.insert(at)
-            && let Some(rule) = rules.get(at)
-        {
-            ahead.extend([&rule.after, &rule.during].into_iter().flatten().map(|other| other.get_ref().as_str()));
+        if !seen.insert(stage) {
+            continue;
+        }
+        let (Stage::Begin(name) | Stage::End(name)) = stage;
+        let Some(&rule) = rules.get(name) else { continue };
+        match stage {
+            Stage::Begin(_) => {
+                ahead.extend(rule.after.iter().map(|other| Stage::End(other.get_ref())));
+                ahead.extend(rule.during.iter().map(|other| Stage::Begin(other.get_ref())));
+                ahead.extend(awaited_by_fields(rule, Edge::When));
+            }
+            Stage::End(_) => {
+                ahead.push(Stage::Begin(name));
+                ahead.extend(awaited_by_until(rule));
+            }
         }
     }
     false
+}
+
+/// What must have happened before the `where` of a trigger can match.
+fn awaited_by_fields(rule: &FaultRule, edge: Edge) -> Vec<Stage<'_>> {
+    let Some((when, _)) = rule.trigger(edge) else { return Vec::new() };
+    when.field_references().map(|reference| Stage::Begin(reference.rule)).collect()
+}
+
+/// What must have happened before a fault ends, if nothing but its `until` can end it.
+fn awaited_by_until(rule: &FaultRule) -> Vec<Stage<'_>> {
+    if rule.lasts.is_some() || rule.what.get_ref().all().iter().any(|what| what.is_momentary()) {
+        return Vec::new();
+    }
+    match rule.until.as_ref().map(Spanned::get_ref) {
+        Some(Until::Fault(other)) => vec![Stage::End(other)],
+        _ => awaited_by_fields(rule, Edge::Until),
+    }
 }

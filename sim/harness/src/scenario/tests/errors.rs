@@ -152,6 +152,40 @@ fn endings_and_references() {
     insta::assert_snapshot!(said);
 }
 
+/// A scenario with the faults `a` and `b`, which have these further keys.
+fn two_faults(a: &str, b: &str) -> String {
+    let fault = |name: &str, keys: &str| format!("[[fault]]\nname = '{name}'\ndo.pause = 'primary'\n{keys}\n");
+    format!("{HEADER}{}{}", fault("a", a), fault("b", b))
+}
+
+#[test]
+fn a_reference_needs_a_field_of_an_earlier_match() {
+    let event = "when.event = 'pb.became_primary'";
+    for (earlier, reference, expected) in [
+        (event, "same_as = 'c'", "no fault is named `c`"),
+        (event, "same_as = 'a', feld = 'view'", "malformed reference"),
+        (event, "same_as = 'a', field = 'veiw'", "has no field `veiw`"),
+        (event, "same_as = 'b'", "this forms a cycle"),
+        ("at = '1s'", "same_as = 'a'", "`a` matches no fields"),
+    ] {
+        let later = format!("when = {{ event = 'pb.became_primary', where.view = {{ {reference} }} }}");
+        let said = error(&two_faults(earlier, &later)).to_string();
+        assert!(said.contains(expected), "{reference}: {said}");
+    }
+}
+
+#[test]
+fn faults_must_not_wait_for_each_other_through_until() {
+    let until_b = "at = '1s'\nuntil = 'b'";
+    for b in ["at = '1s'\nuntil = 'a'", "after = 'a'\nfor = '1s'"] {
+        let said = error(&two_faults(until_b, b)).to_string();
+        assert!(said.contains("faults wait for each other"), "{b}: {said}");
+    }
+    for b in ["at = '1s'\nuntil = 'a'\nfor = '1s'", "at = '2s'\nwhile = 'a'\nfor = '1s'"] {
+        scenario(&two_faults(until_b, b)).plan(0).unwrap();
+    }
+}
+
 /// Triggers and times.
 #[test]
 fn triggers() {

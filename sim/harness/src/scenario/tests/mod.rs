@@ -116,6 +116,7 @@ fn description() -> Description {
             name: "pb.became_primary".to_owned(),
             fields: vec!["view".into()],
             types: &["u64"],
+            resolved_types: vec!["u64"],
             ..EventInfo::default()
         }],
         ..Description::default()

@@ -46,10 +46,13 @@ struct Args {
     keys: u64,
 }
 
+/// An alias must not hide the type of a field.
+type View = u64;
+
 seedbed_core::event! {
     /// As in the tests of names.
     "pb.became_primary" => struct BecamePrimary {
-        view: u64,
+        view: View,
         first: bool,
         who: Option<NodeId>,
         why: String,
@@ -167,9 +170,9 @@ fn settings_without_effect() {
         ("one selector twice", at("{ partition = { groups = [\"primary\", \"primary\"] } }")),
         ("a server that invokes", fault("when = { op = \"get\", node = \"server\" }\ndo = { pause = \"view\" }")),
         (
-            "values of other types",
+            "an unknown node in a field",
             fault(
-                "when = { event = \"pb.became_primary\", where = { view = \"2\", first = 1, who = \"servr-0\", why = 3 } }\n\
+                "when = { event = \"pb.became_primary\", where = { who = \"servr-0\" } }\n\
                  do = { pause = \"view\" }",
             ),
         ),
@@ -233,5 +236,22 @@ fn a_setting_that_affects_some_seed_has_no_warning() {
     ] {
         let findings = findings(&text);
         assert!(findings.diagnostics().is_empty(), "{findings}\n{text}");
+    }
+}
+
+#[test]
+fn a_value_of_another_type_is_an_error() {
+    for (field, expected) in [
+        ("view = '2'", "expected an integer, found"),
+        ("first = 1", "expected a boolean, found 1"),
+        ("why = 3", "expected a string, found 3"),
+        ("who = true", "expected a node, found true"),
+        ("who = { same_as = 'a', field = 'view' }", "expected a node, found an integer"),
+    ] {
+        let findings = findings(&fault(&format!(
+            "name = 'a'\nwhen.event = 'pb.became_primary'\ndo.pause = 'view'\n\
+             until = {{ event = 'pb.became_primary', where.{field} }}"
+        )));
+        assert!(findings.has_errors() && findings.to_string().contains(expected), "{field}: {findings}");
     }
 }

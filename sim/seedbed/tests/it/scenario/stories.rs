@@ -89,6 +89,26 @@ fn a_target_can_name_the_node_the_peer_and_the_victims_of_another_rule() {
 }
 
 #[test]
+fn a_trigger_can_wait_for_the_value_of_an_earlier_match() {
+    let rules = "[[fault]]\nname = 'beat'\nat = '250ms'\nwhen = { event = 'toy.beat', node = 'server-1' }\n\
+                 until = { event = 'toy.beat', where.server.same_as = 'beat', nth = 2 }\ndo.disk_stall = 'self'\n\
+                 [[fault]]\nafter = 'beat'\nfor = '1ms'\ndo.pause = 'server-0'";
+    assert_eq!(story(rules)[1], "500 fault-2: pause server-0");
+}
+
+#[test]
+fn a_frozen_run_repeats_a_fault_that_referred_to_a_message() {
+    let rules = "[[fault]]\nname = 'sent'\nat = '250ms'\ndo = 'nothing'\n\
+                 when = { sent = 'Gossip', node = 'server-0', where.round = 4 }\n\
+                 [[fault]]\nwhen = { delivered = 'Gossip', where.round.same_as = 'sent' }\n\
+                 times = 100\ndo.message = 'drop'";
+    let original = run(&scenario("", "", rules), 1, RunOptions::default().freeze(true));
+    assert_eq!(original.faults.len(), 3, "each server sends once in that round: {:?}", original.faults);
+    let frozen = Scenario::parse("frozen.toml", &original.frozen.unwrap()).unwrap();
+    assert_eq!(run(&frozen, 0, RunOptions::default()).world, original.world);
+}
+
+#[test]
 fn a_frozen_run_repeats_messages_that_were_held_until_a_trigger() {
     let rules = "[[fault]]\nname = 'held'\nevery = { draw = ['0s', '200ms'] }\nwhen.delivered = '.*'\n\
                  until = { sent = 'Gossip', peer = 'self', nth = 2 }\n\
@@ -105,6 +125,7 @@ fn a_frozen_run_repeats_messages_that_were_held_until_a_trigger() {
 fn a_rule_is_left_out_with_the_rule_that_it_refers_to() {
     let rules = "[[fault]]\nname = 'cut'\nenabled = false\nat = '1s'\ndo.isolate = 'server-0'\n\
                  [[fault]]\nat = '1s'\ndo.pause = 'random(server & !victims(cut))'\n\
+                 [[fault]]\nwhen = { event = 'toy.beat', where.round.same_as = 'cut' }\ndo.pause = 'self'\n\
                  [[fault]]\nat = '1s'\nuntil = 'cut'\ndo.pause = 'server-1'";
     assert_eq!(story(rules), [""; 0]);
 }
