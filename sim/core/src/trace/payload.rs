@@ -43,6 +43,12 @@ pub enum Payload {
     /// A crash lost file data or a directory operation. These records follow the [`DiskFault`](Payload::DiskFault) that
     /// summarizes them.
     Unsynced(Box<Unsynced>),
+    /// Data was written to a file. Without [`Recorder::with_payloads`](super::Recorder::with_payloads), the record of a
+    /// write has only its text.
+    Written {
+        /// The printable parts of the data, each on a line. Those of a large write are truncated.
+        text: String,
+    },
     /// The system reported an event.
     Event(Box<Event>),
     /// A client invoked an operation.
@@ -250,6 +256,15 @@ pub struct Preemption {
 }
 
 impl Payload {
+    /// Describes the data of a write. Databases write whole pages, so keeping all bytes would take much memory.
+    pub(crate) fn written(data: &[u8]) -> Payload {
+        const SHORTEST_PART: usize = 3;
+        const MAX_BYTES: usize = 16 << 10;
+        let parts = data.split(|byte| !matches!(byte, b' '..=b'~')).filter(|part| part.len() >= SHORTEST_PART);
+        let bytes = parts.flat_map(|part| part.iter().chain(b"\n"));
+        Payload::Written { text: bytes.take(MAX_BYTES).copied().map(char::from).collect() }
+    }
+
     /// Hides secrets in all text that may come from the code under test or from a scenario.
     pub(crate) fn mask(&mut self, secrets: &Secrets) {
         let mut mask_data = |data: &mut Data| match data {
@@ -262,7 +277,7 @@ impl Payload {
             Payload::DiskFault { description, .. } => secrets.mask(description),
             Payload::Unsynced(lost) => lost.paths_mut().into_iter().for_each(|path| secrets.mask(path)),
             Payload::Output { line, .. } => secrets.mask(line),
-            Payload::Request { text, .. } | Payload::Reply { text } => secrets.mask(text),
+            Payload::Request { text, .. } | Payload::Reply { text } | Payload::Written { text } => secrets.mask(text),
             Payload::Preemption(preemption) => secrets.mask(&mut preemption.thread),
             Payload::Event(event) => event.data.rewrite(&mut mask_data),
             Payload::Message(message) => {

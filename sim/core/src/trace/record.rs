@@ -200,7 +200,7 @@ impl Recorder {
         Recorder { causes: Some(Causes::default()), ..self.only(kinds.into_iter().flatten()) }
     }
 
-    /// Also records the bytes of messages.
+    /// Also records the bytes of messages, and the text that is written to files.
     pub fn with_payloads(self) -> Recorder {
         Recorder { payloads: true, ..self }
     }

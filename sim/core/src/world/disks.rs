@@ -99,12 +99,29 @@ impl World {
     /// Puts an operation into digest and trace. `which` and `what` are hashes of its arguments and its result.
     #[inline]
     pub(crate) fn record_disk_op(&mut self, op: &'static str, which: u64, what: u64, text: impl FnOnce() -> String) {
+        self.record_disk_op_with(op, which, what, &[], text);
+    }
+
+    /// The same for an operation that has written data.
+    #[inline]
+    pub(crate) fn record_disk_op_with(
+        &mut self,
+        op: &'static str,
+        which: u64,
+        what: u64,
+        written: &[u8],
+        text: impl FnOnce() -> String,
+    ) {
         let here = self.kernel.here();
         self.effects.disk_ops += 1;
         self.disks.has_changed = op != "read";
         let hash = fold(which ^ hash_bytes(op.as_bytes()), what ^ GOLDEN_RATIO);
         self.kernel.hash(Tag::Disk, u64::from(here.0), hash);
-        self.record(here, Kind::Disk, |_| format!("{op} {}", text()).trim_end().to_owned());
+        self.record_with(here, Kind::Disk, |world| {
+            let is_wanted = world.kernel.recorder.as_ref().is_some_and(|recorder| recorder.wants_payloads());
+            let payload = if is_wanted && !written.is_empty() { Payload::written(written) } else { Payload::None };
+            (format!("{op} {}", text()).trim_end().to_owned(), payload)
+        });
     }
 
     /// Records in digest and trace that the running node's device has failed an operation on `path`.

@@ -62,7 +62,9 @@ impl Recording {
         let nodes = nodes(task.system, &plan)?;
         let RecordOptions { last, payloads, frozen: freeze } = options;
         let has_suite = programs::plugin().is_some_and(|plugin| plugin.has_suite(&plan));
-        let trace = Tracing::WithCauses { payloads: payloads || has_suite, acks: payloads };
+        // The messages and files of programs have no types, so a narrative must search their bytes.
+        let has_programs = !task.system.description().executables.is_empty();
+        let trace = Tracing::WithCauses { payloads: payloads || has_suite || has_programs, acks: payloads };
         let capture = Capture { trace, history: true, freeze, inputs: false };
         let mut window = Window::new(last, has_suite);
         let mut history = None;

@@ -268,7 +268,8 @@ impl File {
                 }
             };
             let what = fold(hash_bytes(data) ^ n, offset ^ GOLDEN_RATIO);
-            world.record_disk_op("write", inode.number, what, || {
+            let stored = &data[..written.as_ref().map_or(0, |n| *n)];
+            world.record_disk_op_with("write", inode.number, what, stored, || {
                 format!("{}: {} bytes at {offset}", self.path, data.len())
             });
             match failed {

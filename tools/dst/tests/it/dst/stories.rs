@@ -90,6 +90,23 @@ fn a_story_has_the_faults_the_roles_the_data_and_the_unusual_lines() {
 }
 
 #[test]
+fn a_story_follows_the_missed_value_and_has_no_duplicate_segments() {
+    let writer = r#"[system.roles.writer]
+        command = 'bash'
+        args = ['-c', '''sleep 0.1; echo precious > /log; echo unrelated > /noise; exec 3<>/dev/tcp/server-0/6379
+            printf '*3\r\n$3\r\nSET\r\n$70\r\n%070d\r\n$8\r\nprecious\r\n' 0 >&3; exec sleep 999''']
+        "#;
+    let script = r#"KEY=':key "k",'
+        event invoke put '"precious"'; sleep 0.2; event ok put '"precious"'; sleep 0.01; op get nil"#;
+    let story = story(&format!("{CACHE}{writer}{}[network]\nduplicate = 0.9\n", client("model = 'kv'", script)));
+    let parts = ["writer-0's disk: write log", "it contains `precious`", "server-0 receives data", "precious"];
+    assert_in_order(&story, &parts);
+    for noise in ["noise", " again", "later message", " more at "] {
+        assert!(!story.contains(noise), "{noise}: {story}");
+    }
+}
+
+#[test]
 fn the_legend_has_a_node_that_never_sent_anything() {
     let story = story(&failover().replace("failover of 10.0.0.2", "failover of 10.0.0.2 by 10.0.0.1"));
     assert_in_order(&story, &["10.0.0.1 is monitor-0, 10.0.0.2 is server-0"]);

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use check::sort;
-use seedbed::trace::{Kind, Message};
+use seedbed::trace::{Kind, Message, Record};
 
 use super::facts::Facts;
 use super::groups::{Group, group_by, interleave, singletons};
@@ -31,11 +31,48 @@ pub(super) struct Fate {
     pub overtaken_by: usize,
 }
 
+/// The arrivals and losses of TCP segments whose data had arrived before, and the arrivals at closed ports.
+pub(super) fn unobservable(records: &[Record]) -> BTreeSet<usize> {
+    // For each direction of a connection, this maps the beginning of each segment that has arrived to its end.
+    let mut streams: BTreeMap<_, BTreeMap<u32, u32>> = BTreeMap::new();
+    let mut events = BTreeSet::new();
+    for (event, record) in records.iter().enumerate() {
+        let Some(message) = record.message() else { continue };
+        let Some(segment) = message.segment else { continue };
+        let arrived = streams.entry((message.from, message.to)).or_default();
+        // A later connection may have the same ports.
+        if record.kind == Kind::Send && segment.is_syn() {
+            arrived.clear();
+        }
+        if record.kind == Kind::Send || segment.len == 0 {
+            continue;
+        }
+
+        // A retransmission may span several of the earlier segments.
+        let end = segment.seq.saturating_add(segment.len);
+        let mut first_new = segment.seq;
+        while let Some((_, &known_end)) = arrived.range(..=first_new).next_back()
+            && first_new < known_end.min(end)
+        {
+            first_new = known_end;
+        }
+        let next_loss = records.get(event + 1).filter(|next| next.kind == Kind::Drop).and_then(Record::message);
+        let is_refused = next_loss.is_some_and(|lost| lost.number == message.number);
+        if first_new >= end || is_refused {
+            events.insert(event);
+        } else if record.kind == Kind::Recv {
+            arrived.insert(first_new, end);
+        }
+    }
+    events
+}
+
 /// The fates of the messages up to the failure, by the events of their arrivals and losses.
 pub(super) fn fates(facts: &Facts<'_>) -> BTreeMap<usize, Fate> {
     let records = &facts.run.records;
     let messages = facts.past().rev().filter_map(|(event, record)| Some((event, record.kind, record.message()?)));
     let messages = messages.filter(|(.., message)| !exchange::is_control(message));
+    let messages = messages.filter(|(event, ..)| !facts.unobservable.contains(event));
     let of_kind = |wanted: Kind| messages.clone().filter(move |(_, kind, _)| *kind == wanted);
     let sent = BTreeMap::from_iter(of_kind(Kind::Send).map(|(event, _, message)| (message.number, event)));
     let lost = |sent| Fate { sent, ..Fate::default() };
@@ -61,7 +98,8 @@ pub(super) fn fates(facts: &Facts<'_>) -> BTreeMap<usize, Fate> {
         let across = new_epoch(facts, message, sent, arrived, is_slow);
         let is_late = is_slow || across.is_some();
         if is_late || is_duplicate {
-            let overtaken_by = delivered.range(sent + 1..).count();
+            // TCP restores the order of its segments.
+            let overtaken_by = if message.segment.is_some() { 0 } else { delivered.range(sent + 1..).count() };
             fates.insert(arrived, Fate { sent, is_late, is_duplicate, across, overtaken_by });
         }
     }
@@ -89,16 +127,17 @@ pub(super) fn disturbed(facts: &Facts<'_>) -> Vec<Group> {
     let (aimed_at, mut events): (Vec<usize>, _) =
         facts.fates.keys().partition(|event| is_aimed_at(facts, facts.fates[event].sent, **event));
     let message = |event: usize| records[event].message().expect("a fate is that of a message");
-    let is_during = |op: usize, event: usize| {
-        let (line, at_ns) = (&facts.history[op], records[event].at_ns);
-        line.invoked_ns <= at_ns && line.ended_ns.is_none_or(|ended_ns| at_ns <= ended_ns)
-    };
     events.retain(|&event| facts.nodes(event).iter().any(|node| facts.may_matter(node, event)));
     // TCP hides a loss or a delay from the application, except that it slows the operations that are under way.
-    events.retain(|&event| message(event).segment.is_none() || facts.cited.iter().any(|&op| is_during(op, event)));
+    events
+        .retain(|&event| message(event).segment.is_none() || facts.cited.iter().any(|&op| facts.is_during(op, event)));
+    // If the failing value can be followed, the segments without it most likely belong to other operations.
+    if !facts.trail.is_empty() {
+        events.retain(|event| message(*event).segment.is_none() || facts.trail.contains_key(event));
+    }
 
     events.sort_by_cached_key(|&event| {
-        let is_of_write = facts.damage.as_ref().is_some_and(|damage| is_during(damage.nearest, event));
+        let is_of_write = facts.damage.as_ref().is_some_and(|damage| facts.is_during(damage.nearest, event));
         let is_at_failure = facts.node.is_some_and(|node| facts.nodes(event).contains(&node));
         let record = &records[event];
         Reverse((facts.subjects.are_in(record), is_of_write && record.kind == Kind::Drop, is_at_failure, event))

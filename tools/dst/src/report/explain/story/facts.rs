@@ -7,8 +7,8 @@ use seedbed::trace::Record;
 use seedbed::{Addr, Failure};
 
 use super::deliveries::{self, Fate};
-use super::operations;
 use super::subjects::Subjects;
+use super::{operations, trail};
 use crate::catalog::programs;
 use crate::exec::recording::Recording;
 use crate::report::explain::damage::Damage;
@@ -32,12 +32,16 @@ pub(super) struct Facts<'a> {
     pub spans: Vec<Span>,
     /// The writes that an operation has missed.
     pub damage: Option<Damage>,
+    /// The arrivals and losses of TCP segments that make no difference to any program.
+    pub unobservable: BTreeSet<usize>,
     /// The arrivals and losses of messages that were not ordinary, by their events.
     pub fates: BTreeMap<usize, Fate>,
     /// The operations that the failure is about, the most important first.
     pub cited: Vec<usize>,
     /// The keys, files and numbers that the failure is about.
     pub subjects: Subjects<'a>,
+    /// The messages and disk writes of programs that contain a failing value, by their events, each with that value.
+    pub trail: BTreeMap<usize, String>,
 }
 
 impl<'a> Facts<'a> {
@@ -64,14 +68,17 @@ impl<'a> Facts<'a> {
             last_causes: causes.filter_map(|(event, record)| Some((record.node.as_deref()?, event))).collect(),
             spans: spans::of(run).into_iter().filter(|span| span.event <= at).collect(),
             damage: Damage::of(run),
+            unobservable: deliveries::unobservable(&run.records[..at]),
             fates: BTreeMap::new(),
             cited: Vec::new(),
             subjects: Subjects::default(),
+            trail: BTreeMap::new(),
         };
         // Each of these may use the fields that are filled in before it.
         facts.fates = deliveries::fates(&facts);
         facts.cited = operations::cited(&facts);
         facts.subjects = Subjects::of(&facts);
+        facts.trail = trail::find(&facts);
         Some(facts)
     }
 
@@ -88,6 +95,13 @@ impl<'a> Facts<'a> {
     /// Whether what a node has seen or missed at an event can have led to the failure.
     pub(super) fn may_matter(&self, node: &str, event: usize) -> bool {
         self.last_causes.get(node).is_some_and(|last| *last >= event)
+    }
+
+    /// Whether an event has happened while an operation was under way.
+    pub(super) fn is_during(&self, op: usize, event: usize) -> bool {
+        let line = &self.history[op];
+        let at_ns = self.run.records[event].at_ns;
+        line.invoked_ns <= at_ns && line.ended_ns.is_none_or(|ended_ns| at_ns <= ended_ns)
     }
 
     /// The faults before the failure, in order.

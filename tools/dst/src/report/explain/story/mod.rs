@@ -11,7 +11,7 @@
 //! | `facts` | what the rules know: the failure, its causes, and the nodes and operations that it is about |
 //! | `selection` | the order of the rules, and the room that each has |
 //! | `groups` | similar events, which share a sentence |
-//! | `faults`, `deliveries`, `operations`, `subjects`, `steps`, `logs`, `threads` | the rules |
+//! | `faults`, `deliveries`, `operations`, `subjects`, `steps`, `logs`, `threads`, `trail` | the rules |
 //! | `application`, `interactions`, `calls`, `clues` | the rules for an application, and what they work on |
 //! | `inspection` | the command that looks inside the run |
 //! | `opening` | the window and the nodes that the page shows first |
@@ -37,6 +37,7 @@ mod steps;
 mod subjects;
 mod threads;
 pub(super) mod times;
+mod trail;
 mod values;
 
 use seedbed::Stamp;

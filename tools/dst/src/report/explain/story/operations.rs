@@ -6,6 +6,7 @@ use seedbed::trace::{Kind, Payload};
 
 use super::facts::Facts;
 use super::groups::{Group, group_by, interleave, singletons, varied};
+use super::trail::{contains, scalars};
 use crate::report::explain::damage::find;
 use crate::report::explain::spans::SpanKind;
 use crate::report::explain::{exchange, output};
@@ -122,13 +123,28 @@ fn exchange(facts: &Facts<'_>, op: usize) -> Vec<Group> {
     if facts.is_of_test() {
         return Vec::new();
     }
-    let exchanged = exchange::of(run, line);
+    let mut exchanged = exchange::of(run, line);
     if !exchanged.is_empty() {
+        // Only their contents tell the requests of a client's concurrent operations apart.
+        if is_interleaved(facts, line) {
+            let own = Vec::from_iter(line.key.iter().chain([&line.argument, &line.result]).flat_map(scalars));
+            exchanged.retain(|it| {
+                let text = it.text.replace("\\n", " ");
+                own.iter().any(|value| contains(text.as_bytes(), value))
+            });
+        }
         return singletons(exchanged.iter().rev().map(|it| it.event));
     }
     let messages = exchange::during(run, line).filter(|(_, record)| matches!(record.kind, Kind::Send | Kind::Recv));
     let messages = Vec::from_iter(messages.map(|(event, _)| event));
     varied(facts, messages.into_iter().rev(), 2)
+}
+
+/// Whether another operation of the same client has begun or ended during this one.
+fn is_interleaved(facts: &Facts<'_>, line: &Line) -> bool {
+    let is_within = |at_ns: u64| line.invoked_ns < at_ns && line.ended_ns.is_none_or(|ended_ns| at_ns < ended_ns);
+    let mut of_client = facts.history.iter().filter(|other| other.node == line.node);
+    of_client.any(|other| is_within(other.invoked_ns) || other.ended_ns.is_some_and(is_within))
 }
 
 /// What a client program has printed to stderr during an operation, such as a message about a retry. Nothing is

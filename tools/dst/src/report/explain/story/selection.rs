@@ -11,7 +11,7 @@ use toolchains::test::suite::is_suite_failure;
 use super::application::Application;
 use super::facts::Facts;
 use super::groups::Group;
-use super::{deliveries, faults, logs, operations, steps, subjects, threads};
+use super::{deliveries, faults, logs, operations, steps, subjects, threads, trail};
 
 /// Leaves room for the title, the explanation, the headline and the footer within 60 lines.
 const MAX_SENTENCES: usize = 38;
@@ -33,6 +33,7 @@ pub(super) fn of(facts: &Facts<'_>, application: Option<&Application<'_>>) -> Ve
     story.add(8, faults::consequences(facts));
     story.add(6, deliveries::disturbed(facts));
     story.add(16, operations::outlines(facts));
+    story.add(10, trail::steps(facts));
     if facts.is_of_test() {
         story.add(MAX_SENTENCES, logs::of_test(facts));
     } else if facts.run.has_programs() {

@@ -47,7 +47,9 @@ pub(super) fn of(
     } else {
         let text =
             of_op.or_else(|| request_or_reply(facts, event)).unwrap_or_else(|| described(facts, event, precision));
-        text + &repetitions(facts, group, precision)
+        let unseen = facts.trail.get(&event).filter(|value| !text.contains(value.as_str()));
+        let contents = unseen.map_or(String::new(), |value| format!("; it contains `{}`", clipped(value)));
+        text + &contents + &repetitions(facts, group, precision)
     };
     Sentence { event, text, is_loss }
 }

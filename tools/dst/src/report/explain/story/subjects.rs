@@ -110,7 +110,9 @@ pub(super) fn touching(facts: &Facts<'_>) -> Vec<Group> {
 /// The disk operations on the files that are subjects, and the last operations of the same disk. They let the reader
 /// see whether a sync is missing.
 pub(super) fn files(facts: &Facts<'_>) -> Vec<Group> {
-    let is_operation = |record: &Record| record.kind == Kind::Disk && record.payload == Payload::None;
+    let is_operation = |record: &Record| {
+        record.kind == Kind::Disk && matches!(record.payload, Payload::None | Payload::Written { .. })
+    };
     let paths = Vec::from_iter(facts.subjects.strings.iter().filter(|text| text.contains('/')));
     let on_files = facts.events(|it| is_operation(it) && paths.iter().any(|path| it.text.contains(**path)));
     let on_files = varied(facts, on_files, 1);
