@@ -43,6 +43,8 @@ pub struct Choices {
     pub has_drawn: bool,
     /// Whether it has generated machine code, in which no thread can be preempted.
     pub has_generated_code: bool,
+    /// Whether it has run a single-threaded tokio runtime, whose ready tasks have the same order with every seed.
+    pub has_fixed_task_order: bool,
 }
 
 /// An executable that a system declares. `seedbed_programs::program::Executable` implements it.

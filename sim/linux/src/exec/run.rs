@@ -107,6 +107,7 @@ async fn run(thread: &Thread) {
                 let space = memory.space().filter(|space| space.has_atomic_sites());
                 let site = space.and_then(|space| space.site_of_atomic(&thread.context()));
                 if let Some(site) = site {
+                    choices::before_atomic(thread, &site);
                     slices.hit_atomic(thread, &site);
                 }
             }

@@ -16,6 +16,18 @@ use crate::process::test::TestState;
 /// The packages of Go that start goroutines, set timers or draw for every test.
 const GO_FRAMEWORK: [&str; 5] = ["runtime.", "testing.", "context.(*cancelCtx).", "flag.", "unique."];
 
+/// The module of tokio's single-threaded scheduler.
+const CURRENT_THREAD_SCHEDULER: &str = "tokio::runtime::scheduler::current_thread::";
+
+/// Notes whether the site of a counted atomic shows that a test runs on a single-threaded tokio runtime. The symbols of
+/// the executable cannot tell, since every runtime links that scheduler.
+pub(crate) fn before_atomic(thread: &Thread, site: &str) {
+    // The name of a method may begin with `<`.
+    if thread.process.tree.test.is_some() && site.trim_start_matches('<').starts_with(CURRENT_THREAD_SCHEDULER) {
+        note(|it| it.has_fixed_task_order = true);
+    }
+}
+
 /// Notes what a system call that is about to be made lets the seed vary. Before the first choice of a schedule, it
 /// holds the thread if that was asked for.
 pub(crate) async fn before_call(thread: &Thread, test: &TestState, call: Sysno, args: [usize; 6]) {

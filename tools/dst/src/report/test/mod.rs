@@ -175,6 +175,12 @@ pub(crate) fn reach(all: &[Results]) -> String {
         let tests = count(fixed as u64, "test");
         notes += &format!("note: the seeds had nothing to vary in {tests}, such as a thread, a timer or a hash key\n");
     }
+    if let ordered @ 1.. = passed().filter(|test| test.has_fixed_task_order).count() {
+        let tests = count(ordered as u64, "test");
+        notes +=
+            &format!("note: {tests} ran on a single-threaded tokio runtime, whose ready tasks have a fixed order\n");
+        notes += "      to vary it, use #[tokio::test(flavor = \"multi_thread\", worker_threads = 2)]\n";
+    }
     if passed().any(|test| test.has_schedules) {
         let is_generated = passed().any(|test| test.has_schedules && test.has_generated_code);
         let generated = if is_generated { ", or preemptions within the code of a just-in-time compiler" } else { "" };

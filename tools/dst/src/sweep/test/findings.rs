@@ -34,6 +34,8 @@ pub(super) struct Findings {
     pub has_schedules: bool,
     pub has_drawn: bool,
     pub has_generated_code: bool,
+    /// Whether any run has used a single-threaded tokio runtime.
+    pub has_fixed_task_order: bool,
     /// Whether a presumed deadlock has remained with a higher limit.
     pub is_deadlock_confirmed: bool,
     /// The reports of the seeds that failed.
@@ -70,6 +72,7 @@ impl Findings {
         self.work_of_starts += choices.work_before_schedule.unwrap_or(0);
         self.has_drawn |= choices.has_drawn;
         self.has_generated_code |= choices.has_generated_code;
+        self.has_fixed_task_order |= choices.has_fixed_task_order;
         // No timeout of a test excuses a deadlock or a data race, so these count even if they need the stall.
         let kind = report.failure.as_ref().map(|failure| &failure.kind);
         let is_certain = kind.is_some_and(|kind| kind.is_deadlock() || kind.is_sanitizer_report());

@@ -98,6 +98,8 @@ pub(crate) struct Tried {
     pub has_choices: bool,
     /// Whether it has generated code, in which no thread is preempted.
     pub has_generated_code: bool,
+    /// Whether it has run a single-threaded tokio runtime, whose tasks no seed reorders.
+    pub has_fixed_task_order: bool,
     /// What one run has printed, if that was asked for.
     pub output: String,
     pub excuses: Excuses,
@@ -117,6 +119,7 @@ impl Tried {
             has_schedules: false,
             has_choices: true,
             has_generated_code: false,
+            has_fixed_task_order: false,
             output: String::new(),
             excuses: Excuses::new(),
         }
@@ -246,7 +249,8 @@ impl<'a> Trial<'a> {
         }
 
         let (status, warnings) = self.decide(case, &mut findings)?;
-        let Findings { runs, virtual_ns, has_schedules, has_generated_code, excuses, .. } = findings;
+        let Findings { runs, virtual_ns, has_schedules, has_generated_code, has_fixed_task_order, excuses, .. } =
+            findings;
         let shows_output = self.wants_output && matches!(status, TestStatus::Passed | TestStatus::Ignored);
         let output = if shows_output {
             output(&self.task(case.without_stall())?, self.seeds().start, self.batch)?
@@ -264,6 +268,7 @@ impl<'a> Trial<'a> {
             has_schedules,
             has_choices,
             has_generated_code,
+            has_fixed_task_order,
             output,
             excuses,
         })

@@ -63,6 +63,24 @@ fn seeds_go_to_the_tests_that_have_choices() {
 }
 
 #[test]
+fn the_fixed_order_of_a_single_threaded_runtime_is_noted_once() {
+    let manifest = "package = { name = 'tasks', edition = '2024' }\nlib.path = 'lib.rs'
+        dependencies.tokio = { version = '1', features = ['rt-multi-thread'] }\n[workspace]\n";
+    let source = "#![cfg(test)] use tokio::runtime::Builder;
+        fn run(mut builder: Builder) {
+            builder.build().unwrap().block_on(async { tokio::spawn(async {}).await.unwrap() })
+        }
+        #[test] fn first() { run(Builder::new_current_thread()) }
+        #[test] fn second() { run(Builder::new_current_thread()) }
+        #[test] fn workers() { run(Builder::new_multi_thread()) }";
+    let package = project(&[("Cargo.toml", manifest), ("lib.rs", source)]);
+    // This workspace depends on tokio too, so Cargo has downloaded it.
+    let printed = run(command("test --seeds 3").current_dir(package.path()).env("CARGO_NET_OFFLINE", "true"), 0);
+    assert_has(&printed, &["3 passed", "note: 2 tests ran on a single-threaded tokio runtime", "worker_threads = 2"]);
+    assert_eq!(printed.matches("fixed order").count(), 1);
+}
+
+#[test]
 fn a_rust_thread_is_preempted_between_an_atomic_and_a_plain_store() {
     let package = package(
         r#"use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
