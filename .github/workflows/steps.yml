@@ -21,6 +21,7 @@ jobs:
           - presets
           - shop
           - tutorials
+          - cluster
           - software
           - bugs
           - tables

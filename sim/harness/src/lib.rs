@@ -8,7 +8,8 @@
 //!
 //! | layer | directories | contents |
 //! |---|---|---|
-//! | 4 | `testing` | the tests of `cargo test`: seeds, verdicts, commands that repeat a failure |
+//! | 5 | `testing` | the tests of `cargo test`: seeds, verdicts, commands that repeat a failure |
+//! | 4 | `tally` | the sums of many runs, and whether they have tested enough |
 //! | 3 | `run`, `plugin` | the run of a scenario, with its phases, faults and report; the interface to programs |
 //! | 2 | `scenario` | scenario files |
 //! | 1 | `system` | the interface of a system under test |
@@ -27,6 +28,8 @@ pub mod testing;
 pub use plugin::ProgramsPlugin;
 #[doc(hidden)]
 pub use run::branch::{Branch, BreakAt, Unreached};
+#[doc(hidden)]
+pub use run::control;
 pub use run::obligations::Obligation;
 pub use run::options::RunOptions;
 pub use run::report::{Measured, Outcome, ProgramsReport, Report};

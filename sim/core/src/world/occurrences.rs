@@ -5,11 +5,12 @@ use crate::base::{NodeId, content};
 use crate::observation::occurrence::{Occurrence, OccurrenceListener, Watch};
 
 /// Prepares the announcement of occurrences. It must be called before any node boots, since the types of messages are
-/// noted when they are encoded, and breakpoints are set when a program is loaded.
+/// noted when they are encoded, and breakpoints are set when a program is loaded. Only the
+/// bytes of messages, replies and system calls can be added later.
 pub fn watch(watch: Watch) {
     if watch.sends || watch.deliveries {
         content::begin_types();
-        with(|world| world.interception = Some(Box::default()));
+        with(|world| _ = world.interception.get_or_insert_default());
     }
     if watch.message_fields {
         content::begin_descriptions();

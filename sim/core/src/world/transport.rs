@@ -170,6 +170,13 @@ impl World {
         self.connections(&|a, b| a.node != b.node && from.contains(&a.node) && to.contains(&b.node))
     }
 
+    /// The ports of a node on which a TCP socket listens, or to which a UDP socket is bound.
+    pub fn open_ports(&self, node: NodeId) -> Vec<u16> {
+        let node = &self.nodes[node.index()];
+        let tcp = node.net_stack.tcp.iter().flat_map(|tcp| tcp.stack.listening_ports());
+        tcp.chain(node.sockets.udp.iter().map(|(_, udp)| udp.local.port())).collect()
+    }
+
     /// Lets each end receive a reset now, as from a firewall between them. The data in flight then finds no socket.
     pub(crate) fn reset_connections(&mut self, ends: Vec<ConnectionEnd>) {
         for ConnectionEnd { node, socket } in ends {

@@ -34,13 +34,15 @@ pub enum BreakAt {
     },
 }
 
-/// A run that has ended before the moment of its branch.
+/// A run that has ended before the moment of its branch, or does not have the node by then.
 #[derive(Debug)]
 pub struct Unreached {
     /// The time of its end, in virtual nanoseconds.
     pub end_ns: u64,
     /// The number of its events, by name.
     pub events: Counters,
+    /// The names of its nodes.
+    pub nodes: Vec<String>,
 }
 
 pub(super) type Visit = Box<dyn FnOnce(Result<Branch<'_>, Unreached>) + Send>;
@@ -67,14 +69,18 @@ impl Prepared<'_> {
         }
         self.phases(super::Scope::AllPhases)?;
 
-        if self.injector.has_stopped() {
-            let index = self.nodes.iter().position(|known| known.name == node).expect("the caller knows the nodes");
+        let index = self.nodes.iter().position(|known| known.name == node);
+        if let Some(index) = index.filter(|_| self.injector.has_stopped()) {
             visit(Ok(Branch { prepared: &self, node: NodeId::new(index as u16) }));
         } else {
             visit(Err(world::with(|world| {
                 let mut events = world.probes.named_events.clone();
                 events.extend(world.probes.event_counts().map(|(name, count)| (name.to_owned(), count)));
-                Unreached { end_ns: world.kernel.now, events }
+                Unreached {
+                    end_ns: world.kernel.now,
+                    events,
+                    nodes: self.nodes.iter().map(|node| node.name.clone()).collect(),
+                }
             })));
         }
         Ok(())

@@ -11,6 +11,7 @@ use seedbed_core::check::{Finished, Verdict};
 use seedbed_core::world::progress::Busy;
 use seedbed_core::world::{self, panics};
 
+use super::control;
 use super::judge::of_violation;
 use super::prepare::Prepared;
 use crate::system::obligations::uncounted;
@@ -50,11 +51,15 @@ fn events() -> u64 {
 }
 
 impl Prepared<'_> {
-    /// As [`Injector::run_until`](super::injector::Injector::run_until), with interim checks.
+    /// As [`Injector::run_until`](super::injector::Injector::run_until), with interim checks and requests.
     pub(super) fn run_until(&self, deadline: u64, done: &dyn Fn() -> bool) -> bool {
         loop {
             let pause = world::now().saturating_add(INTERVAL_NS).min(deadline);
-            let is_live = self.injector.run_until(pause, done);
+            let is_live = self.injector.run_until(pause, &|| done() || control::has_requests());
+            if control::has_requests() {
+                self.serve_requests();
+                continue;
+            }
             if !is_live || pause == deadline || world::has_failed() || done() {
                 return is_live;
             }
@@ -70,7 +75,7 @@ impl Prepared<'_> {
             history: world::with(|world| std::mem::take(&mut world.history)),
             end_ns: world::now(),
             healed_ns: None,
-            nodes: self.nodes.clone(),
+            nodes: self.injector.nodes(),
             // A search must not cost much more than the run has so far.
             budget: self.run.plan.run.check_budget.min(events()),
         };

@@ -16,6 +16,7 @@
 mod availability;
 pub(crate) mod branch;
 mod clients;
+pub mod control;
 mod images;
 pub(crate) mod injector;
 mod interim;

@@ -68,6 +68,8 @@ impl<'a> Prepared<'a> {
             }
             _ => None,
         };
+        // A workload may have added some.
+        self.nodes = self.injector.nodes();
         if let Some(problem) = system::setup::take_refusal() {
             return Err(self.run.refusal(problem));
         }

@@ -296,6 +296,7 @@ impl Judged<'_> {
         let frozen = Some(format!("{world:032x}"));
         let replay = Replay { seed: run.seed, planted: run.variant.planted.clone(), frozen, ..Replay::default() };
         let mut plan = run.plan.clone().with_defaults(instance.as_ref());
+        plan.run.firings = injector.drawn_firings();
         // A minimum stays only if this run failed by it: otherwise it would fail the file once a fault is removed or
         // the bug is fixed. A maximum is a guarantee of the system, and always stays.
         plan.expect.run.retain(|name, bounds| {

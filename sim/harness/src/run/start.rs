@@ -26,7 +26,9 @@ impl Judged<'_> {
         let is_of_program =
             matches!(kind, FailureKind::Program { .. } | FailureKind::ProgramDeadlock { .. } | FailureKind::NotReady);
         let client = prepared.instance.client_role();
-        let has_server = prepared.nodes.iter().any(|node| Some(&node.role) != client.as_ref() && node.role != OPERATOR);
+        // A node that a cluster test has added is no mistake in the scenario.
+        let has_server =
+            prepared.instance.nodes().iter().any(|node| Some(&node.role) != client.as_ref() && node.role != OPERATOR);
         let has_started = match prepared.run.has_setup() {
             // A program that fails after an operation of the trial has succeeded has a bug.
             true => history.has_ended_setup() || history.ok_count() > 0,

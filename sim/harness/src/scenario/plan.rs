@@ -236,6 +236,10 @@ pub struct RunTable {
     /// another thread. The report of a hang lists the names to use.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub spin_loops: Vec<String>,
+    /// (Unstable) The firings of the rules in the swarms and files of a cluster test, as `dst shrink` writes them. If it
+    /// is set, no others occur.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub firings: Option<Vec<String>>,
     /// The fault budget: how many nodes of one group may be down at the same time.
     pub max_down: MaxDown,
     /// (Unstable) The number of times that faults may take a node down in one run, after which such faults are skipped.
@@ -285,6 +289,7 @@ impl Default for RunTable {
             memory_breakpoints: 0.0,
             stall: Time::from_nanos(0),
             preemptions: None,
+            firings: None,
             spin_loops: Vec::new(),
             max_down: MaxDown::default(),
             restart_budget: None,

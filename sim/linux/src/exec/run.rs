@@ -22,6 +22,7 @@ use super::{errno, interpreters, occurrences, preempt};
 use crate::abi::errno::ENOSYS;
 use crate::abi::{Result, Sysno};
 use crate::binfmt::watched_functions;
+use crate::fd::control;
 use crate::host::declined::decline;
 use crate::monitor::{choices, deadlocks, failures, goroutines, leaks, runtimes};
 use crate::process::mappings::MAX_DIRTY;
@@ -58,7 +59,8 @@ async fn run(thread: &Thread) {
     task.waker.replace(waker);
     let mut slices = Slices::new();
     slices.begin(thread);
-    let watches_calls = world::with(|world| !world.listeners.watch.syscalls.is_empty());
+    // A cluster test can add triggers while the thread is running.
+    let watches_calls = world::with(|world| !world.listeners.watch.syscalls.is_empty()) || control::exists();
     let mut calls_beside_others = 0;
 
     while !task.has_exited() {

@@ -16,6 +16,8 @@ pub(crate) enum Device {
     Urandom,
     /// The file to which Antithesis' SDK writes the results of assertions.
     Assertions,
+    /// Opening it creates a [`Control`](super::control::Control).
+    Control,
 }
 
 impl Pollable for Device {}
@@ -30,12 +32,13 @@ impl Stream for Device {
             Device::Random => StreamKind::Device(1, 8),
             Device::Urandom => StreamKind::Device(1, 9),
             Device::Assertions => StreamKind::Device(240, 0),
+            Device::Control => StreamKind::Device(240, 1),
         }
     }
 
     fn read(&self, thread: &dyn CallingThread, limit: usize, into: &mut Vec<u8>) -> Result<()> {
         match self {
-            Device::Null | Device::Assertions => {}
+            Device::Null | Device::Assertions | Device::Control => {}
             Device::Zero | Device::Full => into.resize(into.len() + limit.min(MAX_READ), 0),
             Device::Random | Device::Urandom => thread.append_random(limit.min(MAX_READ), into),
         }
@@ -46,7 +49,7 @@ impl Stream for Device {
         match self {
             Device::Full => return Err(ENOSPC),
             Device::Assertions => thread.write_assertions(bytes),
-            Device::Null | Device::Zero | Device::Random | Device::Urandom => {}
+            Device::Null | Device::Zero | Device::Random | Device::Urandom | Device::Control => {}
         }
         Ok(bytes.len())
     }

@@ -14,10 +14,12 @@
 //! | `socket` | sockets of all families |
 //! | `pipe`, `eventfd`, `timerfd`, `epoll`, `inotify` | the files of these names |
 //! | `device`, `console`, `terminal` | `/dev/null` and similar devices; standard output and standard error |
+//! | `control` | `/dev/seedbed`, for the requests of a cluster test |
 //! | `attached` | the standard streams of a command that the user runs |
 
 pub(crate) mod attached;
 pub(crate) mod console;
+pub(crate) mod control;
 pub(crate) mod device;
 pub(crate) mod directory;
 pub(crate) mod epoll;

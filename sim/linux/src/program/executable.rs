@@ -27,6 +27,8 @@ enum Source {
     Cargo(PathBuf, String, #[serde(default, skip_serializing_if = "BuildOptions::is_default")] BuildOptions),
     /// The directory in which `cargo test` is run, and its flags. The name says which target is meant.
     Tests(PathBuf, Vec<String>),
+    /// The same without counted atomics.
+    PlainTests(PathBuf, Vec<String>),
     /// The `go` command, and the import path of a package.
     GoTests(GoCommand, String),
     /// The `go` command. The name is the path of a helper of tests.
@@ -52,6 +54,11 @@ impl Executable {
     /// the given directory with the given options.
     pub fn cargo_test(directory: impl Into<PathBuf>, flags: &[String], name: &str) -> Executable {
         Executable { name: name.to_owned(), source: Source::Tests(directory.into(), flags.to_vec()) }
+    }
+
+    /// As [`Executable::cargo_test`], but it is the very build of `cargo test`, whose atomics are not counted.
+    pub fn plain_cargo_test(directory: impl Into<PathBuf>, flags: &[String], name: &str) -> Executable {
+        Executable { name: name.to_owned(), source: Source::PlainTests(directory.into(), flags.to_vec()) }
     }
 
     /// The tests of a Go package, built as `go test` would build them. The executable is named after the import path.
@@ -113,8 +120,9 @@ impl Executable {
         Linux.check_host()?;
         let path = match &self.source {
             Source::Cargo(directory, bin, options) => build_binary(directory, bin, options, loader::ATOMICS_OBJECT)?,
-            Source::Tests(directory, flags) => {
-                let targets = TestTarget::build(directory, flags, loader::ATOMICS_OBJECT)?;
+            Source::Tests(directory, flags) | Source::PlainTests(directory, flags) => {
+                let atomics = matches!(self.source, Source::Tests(..)).then_some(loader::ATOMICS_OBJECT);
+                let targets = TestTarget::build(directory, flags, atomics)?;
                 let found = targets.into_iter().find(|it| it.name == self.name);
                 found.ok_or_else(|| ExecutableError(format!("`cargo test` has no target `{}`", self.name)))?.path
             }

@@ -285,3 +285,6 @@ pub use seedbed_core::programs::ExecutableError;
 pub use toolchains::build::{BuildOptions, GoCommand, GoPackage, TestTarget};
 
 pub use crate::host::owners::OWNERS;
+
+#[doc(hidden)]
+pub use crate::fd::control::{Replies, handle_requests};

@@ -19,6 +19,7 @@ use crate::abi::errno::*;
 use crate::abi::{Fd, Ptr, Result, require};
 use crate::fd::attached::Attached;
 use crate::fd::console::Output;
+use crate::fd::control::Control;
 use crate::fd::device::Device;
 use crate::fd::directory::Directory;
 use crate::fd::pipe::PipeEnd;
@@ -213,6 +214,7 @@ fn open_over_disk(thread: &Thread, resolved: Resolved, request: Request) -> Resu
             Ok(Object::Directory(directory))
         }
         _ if request.has(O_DIRECTORY) => Err(ENOTDIR),
+        Resolved::Device(Device::Control) => Ok(Object::stream(Control::open()?)),
         Resolved::Device(device) => Ok(Object::stream(device)),
         // A few files in `/proc` are settings that can be written.
         Resolved::File(file) if request.writes() && file.path.starts_with("proc/") => {

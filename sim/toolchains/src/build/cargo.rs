@@ -81,13 +81,7 @@ pub(super) struct Workspace {
 impl Workspace {
     /// The workspace that Cargo finds in a directory, or by a flag `--manifest-path=PATH` among `flags`.
     pub(super) fn open(directory: &Path, flags: &[String], atomics: &[u8]) -> Result<Workspace, String> {
-        if !directory.is_dir() {
-            return Err("no such directory, expected a directory with a Cargo.toml".to_owned());
-        }
-        let mut cargo = tool("cargo", directory);
-        cargo.args(["metadata", "--no-deps", "--format-version=1"]);
-        let metadata = output(cargo.args(flags.iter().filter(|flag| flag.starts_with("--manifest-path="))), "")?;
-        let metadata: Value = serde_json::from_str(&metadata).map_err(|error| error.to_string())?;
+        let metadata = metadata(directory, flags)?;
 
         // `${0%/*}` is the directory of the script itself.
         let wrapper = format!(
@@ -122,8 +116,19 @@ impl Workspace {
     }
 }
 
+/// What `cargo metadata` says about the members of a workspace.
+pub(super) fn metadata(directory: &Path, flags: &[String]) -> Result<Value, String> {
+    if !directory.is_dir() {
+        return Err("no such directory, expected a directory with a Cargo.toml".to_owned());
+    }
+    let mut cargo = tool("cargo", directory);
+    cargo.args(["metadata", "--no-deps", "--format-version=1"]);
+    let metadata = output(cargo.args(flags.iter().filter(|flag| flag.starts_with("--manifest-path="))), "")?;
+    serde_json::from_str(&metadata).map_err(|error| error.to_string())
+}
+
 /// A command for `cargo` or `rustc`. The variables `CARGO` and `RUSTC` override these executables.
-fn tool(name: &str, directory: &Path) -> Command {
+pub(super) fn tool(name: &str, directory: &Path) -> Command {
     let mut command = Command::new(env::var_os(name.to_uppercase()).unwrap_or(name.into()));
     command.current_dir(directory).stderr(Stdio::piped());
     command

@@ -8,7 +8,7 @@ use std::{env, fs};
 use serde_json::Value;
 
 use super::ExecutableError;
-use super::cargo::Workspace;
+use super::cargo::{Workspace, metadata, tool};
 use super::tool::output;
 
 /// The variables that make Cargo start a shell script in place of each test executable. The script prints two NULs, and
@@ -21,7 +21,7 @@ const RUNNER: [(&str, &str); 2] = [
     ("DST_RUNNER", r#" printf '\0\0%s\0' "$0"; cat /proc/$$/environ"#),
 ];
 
-/// The tests of one target of a Cargo package, built with counted atomics.
+/// The tests of one target of a Cargo package.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TestTarget {
@@ -42,30 +42,75 @@ pub struct TestTarget {
 impl TestTarget {
     /// Builds the targets that `cargo test` would run in the given directory with the given options, each of which must
     /// be a single word. Cargo writes its progress and errors to standard error. Doctests are not targets, so the
-    /// options must exclude them. `atomics` is the loader's object file with the counted atomic operations.
+    /// options must exclude them. `atomics` is the loader's object file with the counted atomic operations; without
+    /// it, the build is the ordinary one.
     ///
     /// # Errors
     ///
     /// Fails if there is no workspace or the build fails.
-    pub fn build(directory: &Path, flags: &[String], atomics: &[u8]) -> Result<Vec<TestTarget>, ExecutableError> {
+    pub fn build(
+        directory: &Path,
+        flags: &[String],
+        atomics: Option<&[u8]>,
+    ) -> Result<Vec<TestTarget>, ExecutableError> {
         let failed = |why: String| ExecutableError(format!("cannot build the tests in {}: {why}", directory.display()));
-        let workspace = Workspace::open(directory, flags, atomics).map_err(failed)?;
-
-        let mut build = workspace.cargo("test");
+        let counted = atomics.map(|atomics| Workspace::open(directory, flags, atomics)).transpose().map_err(failed)?;
+        let metadata = match &counted {
+            Some(workspace) => workspace.metadata.clone(),
+            None => metadata(directory, flags).map_err(failed)?,
+        };
+        let cargo_test = || match &counted {
+            Some(workspace) => workspace.cargo("test"),
+            None => {
+                let mut cargo = tool("cargo", directory);
+                cargo.arg("test");
+                cargo
+            }
+        };
+        let mut build = cargo_test();
         build.args(flags).args(["--no-run", "--message-format=json-render-diagnostics"]);
         let messages = output(build.stderr(Stdio::inherit()), "").map_err(failed)?;
         let messages: Vec<Value> = messages.lines().flat_map(serde_json::from_str).collect();
 
         // The second command builds nothing. It shows which executables Cargo would start, and with which variables.
-        let started = output(workspace.cargo("test").args(flags).envs(RUNNER), "").map_err(failed)?;
+        let started = output(cargo_test().args(flags).envs(RUNNER), "").map_err(failed)?;
         let target = |record: &str| {
             let mut words = record.split('\0').filter(|word| !word.is_empty());
             let path = words.next()?;
             let artifact = messages.iter().find(|message| message["executable"] == path)?;
-            TestTarget::new(&workspace.metadata, artifact, words)
+            TestTarget::new(&metadata, artifact, words)
         };
         let unknown = || failed("Cargo ran an executable that it did not build".to_owned());
         started.split("\0\0").skip(1).map(|record| target(record).ok_or_else(unknown)).collect()
+    }
+
+    /// Describes the test executable that has started this process, from which it has the variables of Cargo. `kind` is
+    /// `lib`, `bin` or `test`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the working directory is not in a workspace that has this package and target.
+    pub fn of_parent(path: &Path, package: &str, kind: &str, crate_name: &str) -> Result<TestTarget, ExecutableError> {
+        let metadata = metadata(Path::new("."), &[]).map_err(ExecutableError)?;
+        let of_cargo = env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        let of_cargo =
+            of_cargo.filter(|(name, value)| is_set_by_cargo(name, value) || name.starts_with("CARGO_BIN_EXE_"));
+        let describe = || {
+            let member = metadata["packages"].as_array()?.iter().find(|member| member["name"] == package)?;
+            let targets = member["targets"].as_array()?.iter().filter(|it| kind == "lib" || it["kind"][0] == kind);
+            let name =
+                targets.filter_map(|it| it["name"].as_str()).find(|name| name.replace('-', "_") == crate_name)?;
+            Some(TestTarget {
+                name: format!("{package}/{kind}/{name}"),
+                path: path.to_owned(),
+                has_harness: true,
+                env: of_cargo.collect(),
+                workspace: metadata["workspace_root"].as_str()?.into(),
+                target_directory: metadata["target_directory"].as_str()?.into(),
+            })
+        };
+        describe()
+            .ok_or_else(|| ExecutableError(format!("the package `{package}` has no {kind} target `{crate_name}`")))
     }
 
     fn new<'a>(metadata: &Value, artifact: &Value, variables: impl Iterator<Item = &'a str>) -> Option<TestTarget> {

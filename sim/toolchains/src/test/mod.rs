@@ -23,6 +23,19 @@ pub const TIMED_OUT: &str = "timeout";
 /// The last part of the signature `test:leak`.
 pub const LEAKED: &str = "leak";
 
+/// The version of the protocol between `dst` and the crate `seedbed-test`.
+pub const CLUSTER_PROTOCOL: u32 = 1;
+
+/// The event with which a cluster test begins.
+pub const CLUSTER_BEGAN: &str = "test.cluster";
+
+/// The error for a test whose crate `seedbed-test` has another version of the protocol.
+pub fn protocol_mismatch(found: u32) -> String {
+    format!(
+        "this `dst` has version {CLUSTER_PROTOCOL} of the protocol of cluster tests, but the test has version {found}"
+    )
+}
+
 /// Whether the runner of a test has reported an ordinary failure, as opposed to a panic or a timeout.
 pub fn is_test_failure(kind: &FailureKind) -> bool {
     matches!(kind, FailureKind::Violation { oracle, about } if oracle == NAME && about == FAILED)

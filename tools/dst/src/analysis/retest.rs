@@ -14,6 +14,7 @@ use seedbed::system::ObligationKind;
 use seedbed::{Outcome, Report};
 
 use crate::analysis::rate::MIN_SEEDS;
+use crate::analysis::shrink::passes::firings;
 use crate::base::exit::BadScenarios;
 use crate::base::observer::Observer;
 use crate::base::text::count;
@@ -42,7 +43,8 @@ pub(crate) fn original<'a>(bug: &Replay, registry: &'a Registry<'_>) -> Result<O
 /// Whether a scenario fixes what its seeds would otherwise draw: everything, or its preemptions.
 pub(crate) fn is_pinned(loaded: &Loaded<'_>) -> bool {
     loaded.frozen().is_some()
-        || ScenarioFile::read("", loaded.scenario.source()).is_ok_and(|file| file.preemptions.is_some())
+        || ScenarioFile::read("", loaded.scenario.source())
+            .is_ok_and(|file| file.preemptions.is_some() || file.run.contains_key(firings::KEY))
 }
 
 /// Returns a [pinned](is_pinned) scenario with drawn preemptions and schedules, and any other as it is.
@@ -55,7 +57,9 @@ pub(crate) fn unpinned<'a>(loaded: Loaded<'a>, registry: &'a Registry<'_>) -> Re
         return Ok(loaded);
     }
     let path = loaded.scenario.path();
-    let file = ScenarioFile { preemptions: None, replay: None, ..ScenarioFile::read(path, loaded.scenario.source())? };
+    let mut file =
+        ScenarioFile { preemptions: None, replay: None, ..ScenarioFile::read(path, loaded.scenario.source())? };
+    file.run.remove(firings::KEY);
     let draft = Draft::new(Source::new(path, &file.to_string()));
     Ok(scenarios::load_draft(&draft, registry).map_err(BadScenarios::from)?)
 }

@@ -59,7 +59,7 @@ impl Recording {
         mut listener: impl FnMut(&Record),
     ) -> Result<Recording> {
         let plan = task.plan(seed).map_err(BadScenarios::from)?;
-        let nodes = nodes(task.system, &plan)?;
+        let mut nodes = nodes(task.system, &plan)?;
         let RecordOptions { last, payloads, frozen: freeze } = options;
         let has_suite = programs::plugin().is_some_and(|plugin| plugin.has_suite(&plan));
         // The messages and files of programs have no types, so a narrative must search their bytes.
@@ -71,6 +71,12 @@ impl Recording {
         let mut report = batch.observe(task, seed, &capture, |item| match item {
             Item::Record(record) => {
                 listener(&record);
+                // A cluster test adds nodes, each of which boots at once.
+                if let (Payload::Boot { .. }, Some(node)) = (&record.payload, &record.node)
+                    && !nodes.contains(node)
+                {
+                    nodes.push(node.clone());
+                }
                 window.push(record);
             }
             Item::History(whole) => history = Some(whole),

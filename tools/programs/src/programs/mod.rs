@@ -24,6 +24,11 @@ mod session;
 mod setup;
 mod wire;
 
+pub(crate) use clients::checks::{HistoryFitsModel, HistoryIsLinearizable, TransactionsAreIsolated};
+pub(crate) use clients::history::Printed;
+pub(crate) use clients::program::Session as PrintedHistory;
+pub(crate) use config::history::CheckSettings;
+
 use std::any::Any;
 use std::collections::BTreeMap;
 

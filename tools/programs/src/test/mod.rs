@@ -1,5 +1,6 @@
 //! The system `test`: an existing test, as a program on one node. `dst test` writes its scenarios.
 
+mod cluster;
 mod excerpt;
 mod transcript;
 
@@ -18,14 +19,19 @@ use seedbed_linux::program::{Child, Executable, Program};
 use serde::{Deserialize, Serialize};
 use toolchains::build::GoCommand;
 use toolchains::test::runner::{Ending, Judge, Runner, Verdict};
-use toolchains::test::{FAILED, LEAKED, NAME, PANICKED, START, name_of_tests, places, variables};
+use toolchains::test::{CLUSTER_BEGAN, FAILED, LEAKED, NAME, PANICKED, START, name_of_tests, places, variables};
 
+use crate::programs::{HistoryFitsModel, HistoryIsLinearizable, Printed, TransactionsAreIsolated};
 use crate::violations::{self, report_violation, report_violation_at};
+use cluster::TestCluster;
 use transcript::{Bug, Transcript};
 
 /// How long a test may be busy before that counts as a livelock. A test may well be busy for seconds, and libtest too
 /// warns about one only after a minute.
 const LIVELOCK: Duration = Duration::from_secs(60);
+
+/// It starts a command as a shell would, by the name and the PATH that the user has given.
+const ENV: &str = "/usr/bin/env";
 
 /// The executable of a scenario, which is the same for all seeds.
 #[derive(Debug, Default, Deserialize, PartialEq)]
@@ -34,6 +40,7 @@ pub(crate) struct Test {
     runner: Runner,
     project: String,
     flags: Vec<String>,
+    plain_build: bool,
     target: String,
     helpers: Vec<String>,
     env: BTreeMap<String, String>,
@@ -51,6 +58,9 @@ pub(crate) struct Params {
     project: String,
     /// The build options for `cargo test` or `go test`, one word per element.
     flags: Vec<String>,
+    /// Whether a Rust test is built as by `cargo test`, and so without counted atomics.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    plain_build: bool,
     /// The Cargo target as `PACKAGE/KIND/NAME`, the import path of the Go package, or the name of the command.
     target: String,
     /// The absolute paths of the commands and plugins that a Go test starts. Each is built from the Go file with the
@@ -87,11 +97,20 @@ impl System for Test {
         // Only the last phase ends with its workload, however long that takes.
         m.workload("idle", async |_, _: NoArgs| {}).workload("run", run).suggest(Phase::Final, "run");
         m.workload(START, start).allow_snapshots();
+        m.named_event(CLUSTER_BEGAN, &[], false).named_event(
+            cluster::EVENT,
+            &["name".to_owned(), "with".to_owned()],
+            false,
+        );
+        m.ops::<Printed>()
+            .check::<HistoryIsLinearizable>()
+            .check::<TransactionsAreIsolated>()
+            .check::<HistoryFitsModel>();
         m.ops::<Run>().named_invariant(NAME, violations::oracle);
     }
 
     fn declare(&self, m: &mut Manifest<Self>) {
-        let Test { runner, project, flags, target, helpers, env } = self;
+        let Test { runner, project, flags, plain_build, target, helpers, env } = self;
         let expand = expander();
         let project = &expand(project);
         let flags = &Vec::from_iter(flags.iter().map(&expand));
@@ -102,19 +121,19 @@ impl System for Test {
         }
         if !target.is_empty() {
             m.executable(match runner {
+                Runner::Cargo if *plain_build => Executable::plain_cargo_test(project, flags, target),
                 Runner::Cargo => Executable::cargo_test(project, flags, target),
                 Runner::Go => Executable::go_test(go, target),
-                // It starts the command as a shell would, by the name and the PATH that the user has given.
-                Runner::Command => Executable::installed("/usr/bin/env").named(target),
+                Runner::Command => Executable::installed(ENV).named(target),
             });
         }
     }
 
     fn build(&self, params: &Params, cluster: &mut Cluster) {
-        let Params { runner, project, flags, target, helpers, env, .. } = params.clone();
-        if *self != (Test { runner, project, flags, target, helpers, env }) {
+        let Params { runner, project, flags, plain_build, target, helpers, env, .. } = params.clone();
+        if *self != (Test { runner, project, flags, plain_build, target, helpers, env }) {
             cluster.refuse(Diagnostic::error(
-                "`runner`, `project`, `flags`, `target`, `helpers` and `env` cannot be drawn",
+                "`runner`, `project`, `flags`, `plain_build`, `target`, `helpers` and `env` cannot be drawn",
             ));
         }
         if let Some(name) = params.pass_env.iter().find(|name| variables::get(name).is_none()) {
@@ -145,14 +164,16 @@ fn expander() -> impl Fn(&String) -> String {
 }
 
 fn program(params: &Params) -> Program {
-    let Params { target, helpers, args, directory, cpus, overlays, env, pass_env, patience, .. } = params;
     let expand = expander();
-    let mut program = Program::new(expand(target))
-        .args(args.iter().map(&expand))
-        .current_dir(&expand(directory))
-        .cpus(*cpus)
-        .as_test(*patience);
-    program = program.allow_panics().livelock_after(LIVELOCK);
+    let program = Program::new(expand(&params.target)).args(params.args.iter().map(&expand));
+    equip(program, params).as_test(params.patience).allow_panics()
+}
+
+/// Gives a program the files and the environment of the test.
+fn equip(mut program: Program, params: &Params) -> Program {
+    let Params { helpers, directory, cpus, overlays, env, pass_env, .. } = params;
+    let expand = expander();
+    program = program.current_dir(&expand(directory)).cpus(*cpus).livelock_after(LIVELOCK);
     for directory in overlays {
         program = program.overlay(expand(directory));
     }
@@ -210,6 +231,10 @@ async fn run(cx: Client<Params>, _: NoArgs) {
     let Params { target, tests, .. } = &*cx.params;
     let test = name_of_tests(tests);
     let call = history::invoke(Run(test.clone()));
+    let cluster = TestCluster::new(cx.params.clone());
+    if cx.params.runner == Runner::Cargo {
+        cluster.clone().serve();
+    }
 
     let Started { mut child, seen, hold } = STARTED.with(Cell::take).unwrap_or_else(|| Started::new(&cx.params));
     drop(hold);
@@ -238,7 +263,11 @@ async fn run(cx: Client<Params>, _: NoArgs) {
             };
             for Bug { place, test, output } in bugs {
                 let named = test.map_or(String::new(), |test| format!(" after {test} had failed"));
-                report_violation_at(about, place.as_deref(), format!("the test {what}{named}\n{output}"));
+                report_violation_at(
+                    about,
+                    place.as_deref(),
+                    format!("the test {what}{named}\n{output}{}", cluster.last_output()),
+                );
             }
         }
     }

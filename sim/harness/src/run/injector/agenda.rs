@@ -13,7 +13,7 @@ use seedbed_core::fault::nemesis::NemesisRun;
 use seedbed_core::world;
 
 use super::ending::Ending;
-use super::rule::{Alternative, Rule};
+use super::rule::{Alternative, Origin, Rule};
 use super::targets::Matched;
 use crate::scenario::plan::FOREVER_NS;
 
@@ -58,6 +58,7 @@ pub(super) struct Firing {
 
 /// An injected fault.
 pub(super) struct InjectedFault {
+    pub origin: Origin,
     pub name: String,
     pub fault: Fault<Vec<NodeId>>,
     /// The description of the fault.
@@ -82,6 +83,9 @@ pub(super) struct State {
     /// The rules that matched while a fault was being applied, each with the node and the narrowed trigger of its
     /// match. They fire afterwards.
     pub waiting: Vec<(usize, Matched, toml::Table)>,
+    /// The key `firings` of `[run]`, and the firings of that kind which the run has had.
+    pub listed_firings: Option<Vec<String>>,
+    pub drawn_firings: Vec<String>,
     pub applying: bool,
     /// The nemesis whose step is being applied.
     pub stepping: Option<u32>,
@@ -148,9 +152,9 @@ impl State {
         if *at <= now { self.agenda.pop().map(|Reverse((_, due))| due) } else { None }
     }
 
-    /// The index of the rule with this name.
+    /// The index of the rule with this name. If a cluster test has used it twice, that is the later one.
     pub(super) fn rule_named(&self, name: &str) -> Option<usize> {
-        self.rules.iter().position(|rule| rule.name == name)
+        self.rules.iter().rposition(|rule| rule.name == name)
     }
 
     /// Whether a fault or a nemesis of that rule is active.

@@ -25,7 +25,7 @@ impl Injector {
         {
             return Some(format!("faults have used up the restart_budget of {budget}"));
         }
-        let nodes = &self.roster.nodes;
+        let nodes = &self.roster.borrow().nodes;
         let mut by_group: Map<&str, (NodeId, usize)> = Map::new();
         // A node that is stopping, or whose journal aborts, counts as down already.
         let is_up = |node: NodeId| world::with(|world| world.kernel.is_up(node)) && !self.is_held_down(node);
@@ -45,7 +45,7 @@ impl Injector {
 
     /// The reason, if progress could not be demanded from the nodes that a permanent fault spares.
     fn leaves_no_majority(&self, fault: &Fault<Vec<NodeId>>) -> Option<String> {
-        let (nodes, disabled, client) = (&self.roster.nodes, disabled_by(fault), self.instance.client_role());
+        let (nodes, disabled, client) = (&self.roster.borrow().nodes, disabled_by(fault), self.instance.client_role());
         disabled.iter().map(|node| &nodes[node.index()]).find_map(|node| {
             if node.role == OPERATOR || Some(&node.role) == client.as_ref() {
                 return Some(format!("only servers can fail forever, and {} is none", node.name));

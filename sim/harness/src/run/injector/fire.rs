@@ -9,7 +9,7 @@ use seedbed_core::world;
 
 use super::agenda::{Active, Due, Firing, InjectedFault};
 use super::ending::Subject;
-use super::rule::Alternative;
+use super::rule::{Alternative, Origin};
 use super::targets::{Involved, Matched};
 use super::{Injector, budget, targets};
 use crate::scenario::plan::{FOREVER_NS, What};
@@ -47,7 +47,9 @@ impl Injector {
         // A timed rule draws by the number of its occurrence, so that a plan can predict the draws.
         let i = if rule.rule.when.is_some() { rule.tried } else { rule.times_due.saturating_sub(1) };
         rule.tried += 1;
-        let Some((alternative, what)) = rule.alternative(i) else {
+        let is_admitted = state.admit_firing(index, i);
+        let rule = &mut state.rules[index];
+        let Some((alternative, what)) = rule.alternative(i).filter(|_| is_admitted) else {
             rule.fired += 1;
             rule.involved.matched = matched;
             return state.over(index);
@@ -80,7 +82,8 @@ impl Injector {
         let found = nemesis.nodes().len();
         let now = world::now();
         let ends = lasts.map_or(self.state.borrow().main_ends, |lasts| now.saturating_add(lasts));
-        let Some(mut progress) = NemesisRun::new(nemesis, ends.saturating_sub(now), self.roster.nodes.len(), &mut draw)
+        let Some(mut progress) =
+            NemesisRun::new(nemesis, ends.saturating_sub(now), self.roster.borrow().nodes.len(), &mut draw)
         else {
             return self.missed(cause.of, format!("`{name}` needs more nodes: `{wanted}` named {found}"));
         };
@@ -155,9 +158,13 @@ impl Injector {
         // The `for` of a rule may be meant for its other alternatives.
         let lasts = lasts.filter(|_| !fault.is_momentary());
         let is_permanent = lasts == Some(FOREVER_NS);
-        if !self.frozen.get()
-            && let Some(why) = self.over_budget(&fault, is_permanent)
-        {
+        let origin = self.state.borrow().rules[of.rule].origin;
+        let has_budget = match origin {
+            Origin::Scenario => !self.frozen.get(),
+            Origin::Call => false,
+            Origin::Draws(_) => true,
+        };
+        if has_budget && let Some(why) = self.over_budget(&fault, is_permanent) {
             world::with(|world| {
                 world.effects.refused += 1;
                 world.record(NodeId::HOST, Kind::Fault, |world| {
@@ -187,11 +194,11 @@ impl Injector {
             }
             let name = rule.name.clone();
             let text = match bridge {
-                Some(node) => format!("{text} via {}", self.roster.nodes[node.index()].name),
+                Some(node) => format!("{text} via {}", self.roster.borrow().nodes[node.index()].name),
                 None => text.clone(),
             };
             let when = if let Point::Match(when) = point { Some(when.clone()) } else { None };
-            state.injected.push(InjectedFault { name, fault: fault.clone(), text, at_ns, when, lasts });
+            state.injected.push(InjectedFault { origin, name, fault: fault.clone(), text, at_ns, when, lasts });
             let ends = lasts.map(|lasts| state.between_polls(at_ns.saturating_add(lasts)));
             if !fault.is_momentary() {
                 let injected = state.injected.len() - 1;
@@ -258,7 +265,7 @@ impl SystemHooks for Injector {
     fn reconfigure(&self, node: NodeId) -> Option<RoleMain> {
         let with = self.update_parameters(node);
         // Bad values were reported when the scenario was checked, and bad combinations are reported after the run.
-        self.instance.boot(&self.roster.nodes[node.index()].role, Some(&with)).ok().flatten()
+        self.instance.boot(&self.roster.borrow().nodes[node.index()].role, Some(&with)).ok().flatten()
     }
 
     fn is_held_down(&self, node: NodeId) -> bool {
@@ -277,6 +284,6 @@ impl Injector {
     pub(super) fn operator(&self, on: Option<&[NodeId]>) -> Option<NodeId> {
         let is_up = |id: &NodeId| world::with(|world| world.kernel.is_up(*id));
         let wanted = |id: &NodeId| on.is_none_or(|on| on.contains(id));
-        of_role(&self.roster.nodes, Some(OPERATOR)).into_iter().filter(wanted).find(is_up)
+        of_role(&self.roster.borrow().nodes, Some(OPERATOR)).into_iter().filter(wanted).find(is_up)
     }
 }

@@ -10,7 +10,7 @@ use seedbed_core::fault::Fault;
 
 use super::agenda::InjectedFault;
 use super::occurrences::Matcher;
-use super::{Injector, Rule};
+use super::{Injector, Origin, Rule};
 use crate::run::obligations::Obligation;
 use crate::scenario::counters::counted_as;
 use crate::scenario::freeze::FrozenFault;
@@ -110,7 +110,7 @@ impl Injector {
     }
 
     pub(crate) fn frozen_faults(&self) -> Vec<FrozenFault> {
-        let name_of = |id: NodeId| self.roster.nodes[id.index()].name.clone();
+        let name_of = |id: NodeId| self.roster.borrow().nodes[id.index()].name.clone();
         let state = self.state.borrow();
         let with_defaults = |fault| match fault {
             Fault::Action { name, args, on } => {
@@ -119,7 +119,9 @@ impl Injector {
             }
             other => other,
         };
-        let each = state.injected.iter().enumerate().map(|(i, injected)| FrozenFault {
+        // A cluster test requests its faults again.
+        let of_scenario = state.injected.iter().filter(|injected| injected.origin == Origin::Scenario);
+        let each = of_scenario.enumerate().map(|(i, injected)| FrozenFault {
             // In a frozen file the names are unique already.
             name: if self.frozen.get() { injected.name.clone() } else { format!("{}-{}", injected.name, i + 1) },
             fault: with_defaults(injected.fault.clone().map(|nodes| nodes.into_iter().map(name_of).collect())),
@@ -163,7 +165,7 @@ fn has_missed_until(rule: &Rule) -> bool {
     rule.rule.until.is_some() && rule.injected > 0 && rule.ended_early == 0
 }
 
-fn summarize(rule: &Rule) -> String {
+pub(super) fn summarize(rule: &Rule) -> String {
     let (name, entry) = (&rule.name, &rule.rule);
     let mut text = match (rule.tried, &entry.when, &entry.after) {
         (0, ..) if rule.scheduled > 0 => format!("{name} never fired: the main phase ended before its `delay` did"),

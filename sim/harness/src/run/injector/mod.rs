@@ -17,6 +17,7 @@ mod miss;
 mod occurrences;
 mod parameters;
 mod references;
+mod requested;
 mod rule;
 mod targets;
 mod triggers;
@@ -27,6 +28,7 @@ use std::rc::Rc;
 use agenda::{Due, State};
 use fire::Point;
 pub(super) use occurrences::watch_of;
+pub(super) use rule::Origin;
 pub(crate) use rule::Rule;
 use seedbed_core::base::seed::{Purpose, Seed};
 use seedbed_core::base::{Failure, FailureKind, NodeId};
@@ -46,7 +48,7 @@ const SUPERVISOR_NS: u64 = 100_000_000;
 
 pub(super) struct Injector {
     instance: Rc<dyn Instance>,
-    roster: Roster,
+    roster: RefCell<Roster>,
     selectors: Vec<NamedSelector>,
     protected: Vec<Protections>,
     max_down: RefCell<MaxDown>,
@@ -75,7 +77,7 @@ impl Injector {
             selectors: instance.install_selectors(),
             protected: if plan.run.protect { instance.install_protected() } else { Vec::new() },
             instance,
-            roster: Roster::new(nodes, plan.run.zones),
+            roster: RefCell::new(Roster::new(nodes, plan.run.zones)),
             max_down: RefCell::default(),
             restart_budget: Cell::new(None),
             frozen: Cell::new(false),
@@ -97,6 +99,7 @@ impl Injector {
         self.frozen.set(plan.frozen().is_some());
         self.seed.set(seed);
         self.state.borrow_mut().rules = Rule::all(&plan.faults, seed);
+        self.state.borrow_mut().listed_firings.clone_from(&plan.run.firings);
     }
 
     /// Gives the world draws of the run's own seed, in place of those that it has shared with other seeds.
@@ -131,14 +134,23 @@ impl Injector {
 
     /// Starts the main phase, which lasts `main` nanoseconds: times in the file count from now.
     pub(super) fn begin_main(self: &Rc<Self>, main: u64) {
-        self.listen();
+        let now = world::now();
+        {
+            let mut state = self.state.borrow_mut();
+            state.in_main = true;
+            state.main_begins = now;
+            state.main_ends = now.saturating_add(main);
+        }
+        self.begin_rules(0);
+    }
+
+    /// Subscribes and schedules the rules from an index on. Their times count from now.
+    fn begin_rules(self: &Rc<Self>, first: usize) {
+        self.listen(first);
         self.watch();
         let now = world::now();
         let mut state = self.state.borrow_mut();
-        state.in_main = true;
-        state.main_begins = now;
-        state.main_ends = now.saturating_add(main);
-        for index in 0..state.rules.len() {
+        for index in first..state.rules.len() {
             let rule = &mut state.rules[index];
             if rule.rule.when.is_some() {
                 rule.begin_waiting(now);

@@ -46,7 +46,18 @@ pub(super) struct Alternative {
     pub index: usize,
 }
 
+/// Where a rule comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Origin {
+    Scenario,
+    /// A cluster test has asked for exactly this fault. No budget applies to it.
+    Call,
+    /// It belongs to the n-th swarm or file of a cluster test, and is subject to `firings` in `[run]`.
+    Draws(u64),
+}
+
 pub(crate) struct Rule {
+    pub origin: Origin,
     pub name: String,
     pub rule: FaultRule,
     pub key: Key,
@@ -94,6 +105,7 @@ impl Rule {
             let referring = references.iter().filter(|reference| reference.rule == name);
             let referred_fields = referring.map(|reference| reference.field.to_owned()).collect();
             Rule {
+                origin: Origin::Scenario,
                 key: seed.key(Purpose::Nemesis, &name),
                 name,
                 rule: rule.clone(),

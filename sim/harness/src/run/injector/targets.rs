@@ -119,7 +119,7 @@ impl Injector {
     }
 
     fn resolve_one(&self, target: &Target, taken: &[NodeId], about: &Involved, draw: Draws<'_>) -> Vec<NodeId> {
-        let every = || (0..self.roster.nodes.len()).map(id);
+        let every = || (0..self.roster.borrow().nodes.len()).map(id);
         match target {
             Target::All => every().collect(),
             Target::Rest => every().filter(|id| !taken.contains(id)).collect(),
@@ -133,7 +133,7 @@ impl Injector {
             Target::Name(name) => self.named(name),
             Target::Group(of) => {
                 let members = self.resolve_one(of, taken, about, draw);
-                self.roster.groups_of(members.iter().map(|node| node.index())).into_iter().map(id).collect()
+                self.roster.borrow().groups_of(members.iter().map(|node| node.index())).into_iter().map(id).collect()
             }
             Target::Not(of) => {
                 let not = self.resolve_one(of, taken, about, draw);
@@ -148,9 +148,10 @@ impl Injector {
                 nodes
             }
             Target::Random { count, of } if of.is_zones() => {
-                let zones: Vec<u16> = self.roster.zones().into_iter().collect();
+                let zones: Vec<u16> = self.roster.borrow().zones().into_iter().collect();
                 let picked = pick(zones, *count, draw).into_iter();
-                let mut nodes: Vec<NodeId> = picked.flat_map(|zone| self.roster.in_zone(zone)).map(id).collect();
+                let mut nodes: Vec<NodeId> =
+                    picked.flat_map(|zone| self.roster.borrow().in_zone(zone)).map(id).collect();
                 sort::ascending(&mut nodes);
                 nodes
             }
@@ -167,7 +168,7 @@ impl Injector {
         if let Some(selector) = self.selectors.iter().find(|selector| selector.name == name) {
             return guarded(|| format!("the selector `{name}`"), || (selector.nodes)()).unwrap_or_default();
         }
-        self.roster.named(name).into_iter().map(id).collect()
+        self.roster.borrow().named(name).into_iter().map(id).collect()
     }
 }
 

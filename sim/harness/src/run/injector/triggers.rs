@@ -41,11 +41,11 @@ pub(super) struct Candidate {
 }
 
 impl Injector {
-    /// Subscribes the triggers that wait for events and operations.
-    pub(super) fn listen(self: &Rc<Self>) {
+    /// Subscribes the triggers that wait for events and operations, in the rules from an index on.
+    pub(super) fn listen(self: &Rc<Self>, first: usize) {
         let mut state = self.state.borrow_mut();
         let mut ops: Vec<(usize, Edge, String)> = Vec::new();
-        for (index, rule) in state.rules.iter_mut().enumerate() {
+        for (index, rule) in state.rules.iter_mut().enumerate().skip(first) {
             for (edge, when, _) in rule.rule.triggers() {
                 ops.extend(when.op.clone().map(|op| (index, edge, op)));
                 let Some(name) = &when.event else { continue };
@@ -147,7 +147,7 @@ impl Injector {
             (Some(nodes), Some(node)) => self.resolve(nodes, &[], about, &mut || Draw(0)).contains(&node),
             _ => true,
         };
-        let group = || group.map_or_else(|| self.roster.nodes[node.index()].group.clone(), GroupId::name);
+        let group = || group.map_or_else(|| self.roster.borrow().nodes[node.index()].group.clone(), GroupId::name);
         let is_as_before = when.field_references().all(|reference| {
             let state = self.state.borrow();
             let found = candidate.fields.get(reference.key);

@@ -17,6 +17,7 @@ mod system;
 use super::{Resolved, below, next_name};
 use crate::abi::errno::ENOENT;
 use crate::abi::{Fd, Result};
+use crate::fd::control;
 use crate::fd::device::Device;
 use crate::fd::directory::Directory;
 use crate::fd::metadata;
@@ -122,6 +123,8 @@ pub(super) fn look_up(thread: &Thread, path: &str) -> Option<Result<Resolved>> {
         Resolved::File(ReadOnly::generated(path, text))
     } else if let Some((_, device)) = DEVICES.iter().find(|(device, _)| *device == path) {
         Resolved::Device(*device)
+    } else if path == control::PATH && control::exists() {
+        Resolved::Device(Device::Control)
     } else if let Some(name) = below(path, SHARED_MEMORY) {
         if name.is_empty() { directory(metadata::of_tmpfs_root()) } else { Resolved::SharedMemory(name.to_owned()) }
     } else if let Some(target) = link_at(thread, path) {

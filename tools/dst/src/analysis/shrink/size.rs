@@ -22,7 +22,8 @@ impl Size {
     /// Measures a case, whose run has this report.
     pub(crate) fn of(case: &Case, report: &Report, entry: &Entry<'_>) -> Size {
         Size {
-            faults: case.file.faults.len() as u64,
+            // The faults of a cluster test are not in its scenario.
+            faults: if case.file.faults.is_empty() { report.faults.len() } else { case.file.faults.len() } as u64,
             preemptions: report.programs.preemptions.len() as u64,
             nodes: nodes::of(case, entry).map_or(0, |nodes| nodes.len() as u64),
             clients: nodes::clients(case, entry) as u64,

@@ -135,7 +135,10 @@ impl Target<'_> {
         }
         match result.recv()? {
             Ok((text, place)) => text.map_err(|why| BadInput::error(format!("cannot {verb} {place}"), why)),
-            Err(run) => Err(breakpoint::unreached(self.at, &format!("it ends at {}", Stamp(run.end_ns)), &run.events)),
+            Err(run) => {
+                super::require_nodes(&[self.node.to_owned()], &run.nodes, "at that moment")?;
+                Err(breakpoint::unreached(self.at, &format!("it ends at {}", Stamp(run.end_ns)), &run.events))
+            }
         }
     }
 }

@@ -25,6 +25,7 @@ use serde_json::json;
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::output::{self, Destination};
 use crate::base::text;
+use crate::catalog::programs;
 use crate::catalog::registry::Registry;
 use crate::catalog::saved::file::in_project;
 use crate::commands::console::Console;
@@ -201,9 +202,9 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
     let subject = &origin.subject;
     let plan = subject.loaded.plan(origin.seed).map_err(BadScenarios::from)?;
     let nodes = recording::nodes(subject.loaded.entry.system, &plan)?;
-    if let Some(unknown) = args.node.iter().find(|node| !nodes.contains(node)) {
-        let help = suggest(unknown, "nodes", nodes.iter().map(String::as_str));
-        return Err(BadInput::error(format!("there is no node `{unknown}` with this seed"), help));
+    // Only its run shows the nodes of a cluster test.
+    if subject.loaded.scenario.system() != programs::TEST {
+        require_nodes(&args.node, &nodes, "with this seed")?;
     }
     // A command has standard output to itself.
     let console = &if args.command.is_empty() { console.clone() } else { console.on_stderr() };
@@ -229,6 +230,13 @@ pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console,
     }
     let least = if difference.is_some() { Exit::Inconclusive } else { Exit::Passed };
     Ok(least.max(report.outcome.into()))
+}
+
+/// Fails if a node of `--node` is not among those that a run has.
+fn require_nodes(wanted: &[String], nodes: &[String], when: &str) -> Result<()> {
+    let Some(unknown) = wanted.iter().find(|node| !nodes.contains(node)) else { return Ok(()) };
+    let help = suggest(unknown, "nodes", nodes.iter().map(String::as_str));
+    Err(BadInput::error(format!("there is no node `{unknown}` {when}"), help))
 }
 
 /// Makes the run, and prints its trace as it goes.

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anyhow::Result;
-use seedbed::trace::{Kind, Record};
+use seedbed::trace::{Kind, Payload, Record};
 use serde_json::json;
 
 use super::ReplayArgs;
@@ -19,6 +19,8 @@ pub(crate) struct Tracer {
     console: Console,
     /// The width of the column of node names.
     width: usize,
+    /// The nodes of the scenario, and those that have booted since.
+    nodes: Mutex<Vec<String>>,
     breakpoint: Option<Mutex<Breakpoint>>,
     /// The first error in printing. The run continues, because its verdict does not depend on the output.
     error: Mutex<Option<anyhow::Error>>,
@@ -38,6 +40,7 @@ impl Tracer {
             args: args.clone(),
             console: console.clone(),
             width,
+            nodes: Mutex::new(nodes.to_vec()),
             breakpoint,
             error: Mutex::default(),
         }))
@@ -45,7 +48,9 @@ impl Tracer {
 
     /// The records that are needed.
     pub(crate) fn capture(&self) -> Capture {
-        Capture::of_kinds(Kind::ALL.into_iter().filter(|kind| self.breakpoint.is_some() || self.prints(*kind)))
+        let shows_nodes = |kind| kind == Kind::Node && !self.args.node.is_empty();
+        let is_needed = |kind: &Kind| self.breakpoint.is_some() || self.prints(*kind) || shows_nodes(*kind);
+        Capture::of_kinds(Kind::ALL.into_iter().filter(is_needed))
     }
 
     fn prints(&self, kind: Kind) -> bool {
@@ -60,6 +65,11 @@ impl Tracer {
     pub(crate) fn receive(&self, item: &Item) {
         let Item::Record(record) = item else { return };
         let Tracer { args, console, .. } = self;
+        if let (Payload::Boot { incarnation: 1 }, Some(node)) = (&record.payload, &record.node)
+            && !lock(&self.nodes).contains(node)
+        {
+            lock(&self.nodes).push(node.clone());
+        }
         let is_wanted = self.prints(record.kind)
             && args.until.is_none_or(|until| u128::from(record.at_ns) <= until.as_nanos())
             && (args.node.is_empty() || record.node.as_ref().is_some_and(|node| args.node.contains(node)));
@@ -82,11 +92,12 @@ impl Tracer {
     ///
     /// # Errors
     ///
-    /// If a line could not be printed, or the run did not reach the breakpoint.
+    /// If a line could not be printed, or the run lacks a node of `--node` or did not reach the breakpoint.
     pub(crate) fn finish(&self) -> Result<()> {
         if let Some(error) = lock(&self.error).take() {
             return Err(error);
         }
+        super::require_nodes(&self.args.node, &lock(&self.nodes), "with this seed")?;
         self.breakpoint.as_ref().map_or(Ok(()), |breakpoint| lock(breakpoint).check_hit())
     }
 }

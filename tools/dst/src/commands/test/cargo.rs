@@ -119,7 +119,7 @@ impl CargoFlags {
         let flags = [self.build.clone(), selection].concat();
         let Libtest { filters, skip, exact, .. } = libtest;
         Ok(Plan {
-            framework: Box::new(Cargo { flags, filters, skipped: skip, is_exact: exact, ignored }),
+            framework: Box::new(Cargo { flags, filters, skipped: skip, is_exact: exact, ignored, built: None }),
             style: Box::new(LibtestStyle),
             time_limit: time_limit.unwrap_or(DEFAULT_TIME_LIMIT),
             only_lists: libtest.list,

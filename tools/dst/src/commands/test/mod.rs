@@ -4,6 +4,7 @@
 
 mod cargo;
 mod choice;
+mod cluster;
 mod go;
 mod plan;
 
@@ -32,6 +33,7 @@ use crate::sweep::test::suite::Settings;
 use crate::sweep::test::trial::Trial;
 use cargo::CargoFlags;
 use choice::{Given, Kind};
+use cluster::ClusterTest;
 use go::GoFlags;
 use plan::{DEFAULT_TIME_LIMIT, Execution, Plan, Stop};
 
@@ -82,6 +84,10 @@ pub(crate) struct TestArgs {
     /// Write a JUnit report to FILE
     #[arg(long, value_name = "FILE")]
     junit: Option<PathBuf>,
+    /// Run one test of an executable that is built already (internal)
+    #[arg(long, hide = true, value_parser = ClusterTest::parse)]
+    cluster_test: Option<ClusterTest>,
+
     #[command(flatten)]
     runs: Parallel,
     #[command(flatten)]
@@ -201,8 +207,11 @@ impl TestArgs {
 /// Runs the command.
 pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     let programs = programs::require("`dst test`")?;
+    let plan = &match &args.cluster_test {
+        Some(test) => test.plan()?,
+        None => args.plan(&std::env::current_dir()?)?,
+    };
     let directory = std::env::current_dir()?;
-    let plan = &args.plan(&directory)?;
     let junit = args.junit.as_deref().map(|file| Destination::check(file, output::Kind::Junit)).transpose()?;
     let batch = &args.runs.batch(workers, console).interruptible()?;
     let trial = &Trial {

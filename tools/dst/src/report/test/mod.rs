@@ -3,6 +3,7 @@
 mod go;
 mod json;
 mod libtest;
+mod nested;
 
 use std::time::Duration;
 
@@ -26,6 +27,7 @@ use crate::sweep::verdict::SweepVerdict;
 pub(crate) use go::GoStyle;
 pub(crate) use json::JsonStyle;
 pub(crate) use libtest::LibtestStyle;
+pub(crate) use nested::NestedStyle;
 
 /// Why a test with [`TestStatus::NoHarness`] is skipped.
 const NO_HARNESS: &str = "needs libtest, but has `harness = false`";

@@ -23,6 +23,8 @@ pub(crate) struct Cargo {
     /// Whether `filters` and `skipped` match only whole names.
     pub is_exact: bool,
     pub ignored: Ignored,
+    /// The only target, if `cargo test` has built it already.
+    pub built: Option<TestTarget>,
 }
 
 /// What becomes of the tests that have `#[ignore]`.
@@ -43,9 +45,13 @@ impl Cargo {
         let mut suite = Suite {
             runner: Runner::Cargo,
             flags: self.flags.clone(),
+            is_plain_build: self.built.is_some(),
             directory: PathBuf::from(target.env.get("CARGO_MANIFEST_DIR").map_or("/", String::as_str)),
             helpers: Vec::new(),
-            scenarios: target.target_directory.join("dst-test").join(&target.name),
+            scenarios: target
+                .target_directory
+                .join(if self.built.is_some() { "cargo-test" } else { "dst-test" })
+                .join(&target.name),
             overlays: vec![target.workspace, target.target_directory],
             name: target.name,
             env: target.env,
@@ -70,7 +76,10 @@ impl Cargo {
 impl Framework for Cargo {
     fn suites(&self, settings: &Settings) -> Result<Vec<Suite>> {
         let help = "check that `cargo test` builds the tests with the same options";
-        let targets = TestTarget::build(&settings.directory, &self.flags, settings.programs.atomics());
+        let targets = match &self.built {
+            Some(target) => Ok(vec![target.clone()]),
+            None => TestTarget::build(&settings.directory, &self.flags, Some(settings.programs.atomics())),
+        };
         let targets = targets.map_err(|error| BadInput::error(error.to_string(), help))?;
         // Cargo has built all targets at once, so no scenario needs to build its own.
         for target in &targets {

@@ -50,6 +50,7 @@ impl Framework for TestCommand {
         });
 
         Ok(vec![Suite {
+            is_plain_build: false,
             name: program.file_name().unwrap_or_default().to_string_lossy().into_owned(),
             runner: Runner::Command,
             flags: Vec::new(),

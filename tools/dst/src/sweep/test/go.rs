@@ -45,6 +45,7 @@ impl Go {
         env.extend([("PATH".to_owned(), path), ("PWD".to_owned(), dir.display().to_string())]);
         let scratch = scratch_directory(directory).map_err(|error| BadInput::error(error.to_string(), WRITABLE))?;
         Ok(Suite {
+            is_plain_build: false,
             runner: Runner::Go,
             flags: self.flags.clone(),
             env,

@@ -85,6 +85,8 @@ pub(crate) struct Suite {
     pub runner: Runner,
     /// The flags with which the executable is built.
     pub flags: Vec<String>,
+    /// Whether it is the build of `cargo test`, without counted atomics.
+    pub is_plain_build: bool,
     /// The working directory of the tests.
     pub directory: PathBuf,
     /// The variables that the framework sets, which take precedence over the inherited ones.
@@ -134,7 +136,8 @@ impl<'a> Case<'a> {
             tests,
             spin_loops: &[],
             patience: Some(PATIENCE),
-            stall: None,
+            // A failure that needs a stall is only a warning, which `cargo test` would not show.
+            stall: suite.is_plain_build.then_some(Time::ZERO),
             shares_start: false,
             extension: "toml",
         }
@@ -233,6 +236,9 @@ impl<'a> Case<'a> {
             "env": self.env(),
             "pass_env": self.passed_on(),
         }))?;
+        if self.suite.is_plain_build {
+            system.insert("plain_build".to_owned(), true.into());
+        }
         if !helpers.is_empty() {
             system.insert("helpers".to_owned(), toml::Value::try_from(helpers)?);
         }

@@ -18,6 +18,7 @@ use anyhow::{Context, Result};
 use seedbed::system::{Excuse, Excuses};
 use seedbed::trace::{Kind, Payload, Record};
 use seedbed::{Failure, FailureKind, Outcome, ProcessEnd, ProgramFailure, Report};
+use toolchains::test::CLUSTER_BEGAN;
 use toolchains::test::output::{OutputPart, OutputParts};
 use toolchains::test::runner::Runner;
 
@@ -521,10 +522,11 @@ impl<'a> Trial<'a> {
 
         // If no seed has passed, only a run on the host can tell a bug from a shortcoming of the simulator. That run is
         // omitted if a sanitizer has seen the bug itself, since the host might miss it, and if the test has helpers,
-        // which are in place only in the simulator.
+        // which are in place only in the simulator, as are the nodes of a cluster test.
         let is_seen = failed.iter().any(|report| failure_of(report).kind.is_sanitizer_report());
-        let runs_on_host =
-            passed == 0 && !is_seen && case.suite.helpers.is_empty() && !self.batch.stop.is_interrupted();
+        let needs_simulator =
+            !case.suite.helpers.is_empty() || first.counters.contains_key(CLUSTER_BEGAN) || case.suite.is_plain_build;
+        let runs_on_host = passed == 0 && !is_seen && !needs_simulator && !self.batch.stop.is_interrupted();
         let is_deadlocked = failed.iter().all(|report| failure_of(report).kind.is_deadlock());
         let limit = self.batch.limits.run_time().min(if is_deadlocked { DEADLOCK_ON_HOST } else { Duration::MAX });
         // This is `None` if the run on the host has timed out. Omitting that run has the same effect as its failure.

@@ -14,7 +14,7 @@ use seedbed::check::{Check, Findings, Finished, Verdict};
 use seedbed::system::{Excuse, ObligationKind, note_attempts, note_effects, note_excuse};
 
 use super::history::Printed;
-use super::log::Log;
+
 use crate::programs::base::record;
 use crate::programs::config::history::Checker;
 
@@ -63,25 +63,22 @@ fn judge<T: Into<Verdict>>(run: &Finished, check: impl FnOnce(&Recording) -> T) 
 /// Checks the history against its model, if the scenario has selected this checker.
 fn model(run: &Finished, checker: Checker) -> Result<Verdict, String> {
     let operations = run.history.of::<Printed>();
-    let Some(log) = Log::existing().filter(|log| log.settings.checker() == Some(checker)) else {
+    let options = record::with(|recording| Options { budget: run.budget, ..recording.options.clone() });
+    let Some(model) = options.model.filter(|_| Checker::of(&options) == Some(checker)) else {
         return Ok(Verdict::Pass);
     };
     if let Some(verdict) = run.without_a_success::<Printed>() {
         return Ok(verdict);
     }
-    let options = Options { budget: run.budget, ..log.settings.options() };
+
     let process_of = |nth: usize| operations.get(nth).map_or(u32::MAX, |operation| operation.process);
-    let result = match &*log.printed.borrow() {
-        Some(printed) => printed.check(&options, &process_of),
-        None => record::with(|recording| recording.recorder())?.check(&options, &process_of),
-    };
-    match result {
+    match record::with(|recording| recording.recorder())?.check(&options, &process_of) {
         Ok(()) => judge(run, |recording| durability::lost(recording, |read| read.purpose == Purpose::FinalRead)),
         Err(Rejected::Violated(violations)) => Ok(Verdict::Fail(violations)),
         Err(Rejected::Vacuous(why)) => Ok(Verdict::Vacuous(why)),
         Err(Rejected::Unknown(why)) => Ok(Verdict::Unknown(why)),
         Err(Rejected::Invalid(why)) => {
-            Err(format!("a client's output is not a valid {} history: {why}", log.settings.model_name()))
+            Err(format!("a client's output is not a valid {} history: {why}", model.names()[0]))
         }
     }
 }

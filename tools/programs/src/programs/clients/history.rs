@@ -10,7 +10,7 @@ use seedbed::history::{Op, OpClass};
 use seedbed::trace::Data;
 use serde::{Serialize, Serializer};
 
-use super::log::Log;
+use crate::programs::base::record;
 
 /// An operation of any client, in the form in which traces and reports print it.
 /// The checkers read the recording instead.
@@ -21,25 +21,24 @@ pub(crate) struct Printed {
     fields: Rc<[(&'static str, Value)]>,
     text: String,
     class: OpClass,
-    log: Rc<Log>,
 }
 
 impl Printed {
     /// The operation for an invocation in Jepsen's format, whose field `f` names the function.
-    pub(crate) fn of(log: &Rc<Log>, invocation: &Value) -> Printed {
+    pub(crate) fn of(invocation: &Value) -> Printed {
         let f = invocation.field("f").and_then(Value::name).unwrap_or("txn");
         let kind = Printed::KINDS.iter().find(|kind| **kind == f).unwrap_or(&"other");
         let field = |name| Some((name, invocation.field(name).filter(|value| **value != Value::Nil)?.clone()));
         let fields: Rc<[_]> = ["key", "value"].into_iter().filter_map(field).collect();
         let shown: Vec<String> = fields.iter().map(|(name, value)| format!("{name}: {:?}", AsRust(value))).collect();
         let text = if shown.is_empty() { f.to_owned() } else { format!("{f} {{ {} }}", shown.join(", ")) };
-        Printed { kind, fields, text, class: class(f, invocation), log: log.clone() }
+        Printed { kind, fields, text, class: class(f, invocation) }
     }
 
     /// The operation for a line of output, under the model `none`.
-    pub(crate) fn line(log: &Rc<Log>, line: &str) -> Printed {
+    pub(crate) fn line(line: &str) -> Printed {
         let fields = Rc::new([("value", Value::String(line.into()))]);
-        Printed { kind: "line", fields, text: format!("{line:?}"), class: OpClass::Other, log: log.clone() }
+        Printed { kind: "line", fields, text: format!("{line:?}"), class: OpClass::Other }
     }
 }
 
@@ -91,11 +90,11 @@ impl Op for Printed {
     }
 
     fn model(&self) -> Option<&'static str> {
-        self.log.settings.model().map(|model| model.names()[0])
+        record::with(|recording| recording.options.model).map(|model| model.names()[0])
     }
 
     fn level(&self) -> Option<Level> {
-        self.log.settings.isolation_level()
+        record::with(|recording| Level::named(recording.options.level.as_ref()?))
     }
 
     fn export_result(ret: &Answer) -> Option<Data> {

@@ -6,7 +6,6 @@
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 
-use check::jepsen::Recorder;
 use check::recording::{Failure, Reply, Request};
 use seedbed::OpError;
 use seedbed::history::{self, Call};
@@ -27,8 +26,6 @@ use crate::programs::config::params::Params;
 /// What the clients of a run share.
 pub(crate) struct Log {
     pub settings: CheckSettings,
-    /// The events that the clients print, if they are programs that choose their own operations.
-    pub(super) printed: RefCell<Option<Recorder>>,
     /// The number of sessions that have begun.
     sessions: Cell<i64>,
     /// The last result of [`Log::next_number`].
@@ -63,17 +60,12 @@ impl Log {
         LOG.with(|log| log.get_or_init(|| Rc::new(Log::new(params))).clone())
     }
 
-    /// The log of the current run, unless no client has begun.
-    pub(super) fn existing() -> Option<Rc<Log>> {
-        LOG.with(|log| log.get().cloned())
-    }
-
     fn new(params: &Params) -> Log {
         let settings = params.history().expect("it has been validated");
         record::with(|recording| recording.options = settings.options());
         Log {
             settings,
-            printed: RefCell::default(),
+
             sessions: Cell::new(0),
             numbers: Cell::new(0),
             abandoned: RefCell::default(),
@@ -109,8 +101,8 @@ impl Log {
     }
 
     /// Records an invocation of the built-in client on the running node.
-    pub(super) fn invoke(self: &Rc<Log>, request: Request) -> Pending {
-        let call = history::invoke(Printed::of(self, &request.invocation(self.settings.model())));
+    pub(super) fn invoke(&self, request: Request) -> Pending {
+        let call = history::invoke(Printed::of(&request.invocation(self.settings.model())));
         Pending { index: record::with(|recording| recording.invoke(request)), call }
     }
 }

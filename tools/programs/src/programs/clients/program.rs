@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use check::jepsen::Value;
+use check::jepsen::{Recorder, Value};
 use check::recording::PrintedEvent;
 use schemars::JsonSchema;
 use seedbed::history::{self, Call};
@@ -60,8 +60,7 @@ pub(crate) async fn run(cx: Client<Params>, ClientArgs { args }: ClientArgs) {
         Err(error) => return refuse(error.label("in the arguments of the workload `program`")),
     };
 
-    let log = Log::shared(&params);
-    let session = Session { number: log.begin_session(), log: log.clone(), pending: BTreeMap::new(), operations: 0 };
+    let session = Session::new(Log::shared(&params).begin_session());
     let session = Rc::new(RefCell::new(session));
     let watched = session.clone();
     note_attempts(ObligationKind::ClientProgram, CLIENT, 1);
@@ -96,7 +95,7 @@ async fn await_exit(cx: &Client<Params>, child: &mut Child, session: &RefCell<Se
         }
         // A history is checked as far as it goes, so its client only has to finish what it has begun. A test driver
         // has no result but its exit code, and gets all the time there is.
-        let is_cut_off = || session.borrow().log.settings.model().is_some() && session.borrow().operations > known;
+        let is_cut_off = || has_model() && session.borrow().operations > known;
         let rest = async {
             while !is_cut_off() {
                 if child.next_line().await.is_none() {
@@ -110,9 +109,14 @@ async fn await_exit(cx: &Client<Params>, child: &mut Child, session: &RefCell<Se
     Some(child.wait().await)
 }
 
+fn has_model() -> bool {
+    record::with(|recording| recording.options.model.is_some())
+}
+
 /// One execution of a client program.
-struct Session {
-    log: Rc<Log>,
+pub(crate) struct Session {
+    /// It notices an event that is out of order when that is printed.
+    recorder: Recorder,
     number: i64,
     /// The operation that each process has invoked, and not completed.
     pending: BTreeMap<Value, Call<Printed>>,
@@ -121,6 +125,11 @@ struct Session {
 }
 
 impl Session {
+    /// A session whose number no other has in this run.
+    pub(crate) fn new(number: i64) -> Session {
+        Session { recorder: Recorder::default(), number, pending: BTreeMap::new(), operations: 0 }
+    }
+
     fn begin(&mut self, operation: Printed) -> Call<Printed> {
         self.operations += 1;
         note_effects(ObligationKind::ClientProgram, CLIENT, (self.operations == 1).into());
@@ -128,9 +137,9 @@ impl Session {
     }
 
     /// Records an invocation or a completion. An error says what was expected.
-    fn record(&mut self, line: &str) -> Result<(), String> {
-        if self.log.settings.model().is_none() {
-            self.begin(Printed::line(&self.log, line)).ok(Answer(None));
+    pub(crate) fn record(&mut self, line: &str) -> Result<(), String> {
+        if !has_model() {
+            self.begin(Printed::line(line)).ok(Answer(None));
             return Ok(());
         }
         if line.trim().is_empty() {
@@ -145,11 +154,11 @@ impl Session {
         if call.is_none() && ["ok", "fail", "info"].contains(&event_type) {
             return Err("expected an invocation of this process before a completion".to_owned());
         }
-        let mut printed = self.log.printed.borrow_mut();
+
         let client = node::this().name();
         let at_ns = history::now_ns();
-        printed.get_or_insert_default().add(&client, self.number, at_ns, event.clone())?;
-        drop(printed);
+        self.recorder.add(&client, self.number, at_ns, event.clone())?;
+
         record::with(|recording| {
             recording.printed.push(PrintedEvent { client, session: self.number, at_ns, event: event.clone() })
         });
@@ -158,7 +167,7 @@ impl Session {
         }
         match (call, event_type) {
             (None, _) => {
-                let call = self.begin(Printed::of(&self.log, &event));
+                let call = self.begin(Printed::of(&event));
                 self.pending.insert(process, call);
             }
             (Some(call), "ok") => call.ok(Answer(event.field("value").cloned())),

@@ -1,7 +1,7 @@
 //! The table `history` of the role `client`: the model and the level against which its operations are checked.
 
 use check::jepsen::{self, Model, Options};
-use check::transactions::Level;
+
 use schemars::JsonSchema;
 use seedbed::scenario::{Diagnostic, suggest};
 use serde::{Deserialize, Serialize};
@@ -86,25 +86,6 @@ impl CheckSettings {
             Err(error) => Err(Diagnostic::error(error.to_string())),
         }
     }
-
-    /// The name of the model, as the scenario has it.
-    pub(crate) fn model_name(&self) -> &str {
-        &self.model
-    }
-
-    pub(crate) fn isolation_level(&self) -> Option<Level> {
-        Level::named(self.level.as_ref()?)
-    }
-
-    /// The checker that the model and the level select, or `None` if the history is not checked.
-    pub(crate) fn checker(&self) -> Option<Checker> {
-        Some(match self.model()? {
-            Model::ListAppend | Model::RwRegister => Checker::Isolation,
-            Model::Bank | Model::Kafka => Checker::Other,
-            _ if self.level.as_ref().is_some_and(|level| level != "linearizable") => Checker::Other,
-            _ => Checker::Linearizability,
-        })
-    }
 }
 
 /// The kinds of check that a history can get. Each has a signature of its own.
@@ -115,4 +96,16 @@ pub(crate) enum Checker {
     Isolation,
     /// The rules of a bank, and of the levels `eventual` and `bounds`.
     Other,
+}
+
+impl Checker {
+    /// The checker that the model and the level select, or `None` if the history is not checked.
+    pub(crate) fn of(options: &Options) -> Option<Checker> {
+        Some(match options.model? {
+            Model::ListAppend | Model::RwRegister => Checker::Isolation,
+            Model::Bank | Model::Kafka => Checker::Other,
+            _ if options.level.as_ref().is_some_and(|level| level != "linearizable") => Checker::Other,
+            _ => Checker::Linearizability,
+        })
+    }
 }

@@ -249,6 +249,12 @@ impl Stack {
         }
     }
 
+    /// The ports on which sockets listen.
+    pub(crate) fn listening_ports(&self) -> Vec<u16> {
+        let sockets = self.bound.iter().filter_map(|&id| self.sockets.get(id));
+        sockets.filter(|socket| socket.is_listening()).map(|socket| socket.local.port()).collect()
+    }
+
     /// A listener on the very address comes before one on all addresses, and that before a dual-stack one. With
     /// `SO_REUSEPORT` several share the peers.
     fn listener_for(&self, header: &Header) -> Option<SocketId> {

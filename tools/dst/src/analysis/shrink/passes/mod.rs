@@ -8,11 +8,13 @@
 //! | `nodes` | nodes and clients |
 //! | `work` | workloads, operations and time |
 //! | `settings` | parameters that differ from their defaults |
+//! | `firings` | the drawn faults of a cluster test |
 //! | `preemptions` | preemptions of the threads of programs |
 //! | `times` | digits of times and numbers, and the length of faults |
 
 mod afresh;
 mod faults;
+pub(crate) mod firings;
 pub(crate) mod nodes;
 mod planted;
 pub(crate) mod preemptions;
@@ -47,6 +49,7 @@ fn halvings(largest: usize) -> impl Iterator<Item = usize> {
 pub(crate) fn opening() -> Vec<Pass> {
     let mut all: Vec<Pass> = vec![Box::new(planted::switch_off), Box::new(work::truncation)];
     all.extend(faults::passes());
+    all.extend(firings::passes());
     all.push(Box::new(afresh::afresh));
     all
 }
@@ -70,6 +73,7 @@ pub(crate) fn single_removals() -> Vec<Pass> {
 pub(crate) fn structural() -> Vec<Pass> {
     let mut all: Vec<Pass> = vec![Box::new(planted::switch_off)];
     all.extend(faults::passes());
+    all.extend(firings::passes());
     all.push(Box::new(nodes::fewer));
     all.push(Box::new(nodes::renumber));
     all.push(Box::new(work::workloads));

@@ -2,6 +2,7 @@
 
 use toml::{Table, Value};
 
+use super::firings;
 use super::{Context, nodes};
 use crate::analysis::shrink::case::{Case, Section};
 use crate::catalog::programs;
@@ -22,6 +23,8 @@ pub(super) fn reset(case: &Case, context: &Context<'_>) -> Vec<Case> {
     let nodes = |case: &Case| nodes::of(case, context.entry).map_or(usize::MAX, |nodes| nodes.len());
     let before = nodes(case);
     all.retain(|simpler| nodes(simpler) <= before);
+    // Nor more faults.
+    all.retain(|simpler| simpler.file.run.get(firings::KEY) == case.file.run.get(firings::KEY));
 
     for (index, workload) in case.file.workloads.iter().enumerate() {
         if workload.restart {

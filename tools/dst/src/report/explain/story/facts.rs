@@ -133,6 +133,6 @@ impl<'a> Facts<'a> {
 
     /// Whether the run is one of `dst test`, whose only node is the test.
     pub(super) fn is_of_test(&self) -> bool {
-        self.run.report.system == programs::TEST
+        self.run.report.system == programs::TEST && self.run.nodes.len() == 1
     }
 }

@@ -1,0 +1,72 @@
+//! The attribute `#[cluster]`. Use it through the crate `seedbed-test`.
+//!
+//! It only wraps the function, so it needs no parser of Rust, which would be the slowest part of a small test's build.
+
+use proc_macro::{Delimiter, Group, TokenStream, TokenTree};
+
+const ON_OTHER_HOSTS: &str = r#"#[cfg_attr(
+    not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")),
+    ignore = "a cluster test needs x86-64 Linux with glibc"
+)]"#;
+
+#[allow(missing_docs, reason = "it is documented where it is exported")]
+#[proc_macro_attribute]
+pub fn cluster(options: TokenStream, item: TokenStream) -> TokenStream {
+    expand(options, item).unwrap_or_else(|message| code(&format!("::core::compile_error!({message:?});")))
+}
+
+fn code(text: &str) -> TokenStream {
+    text.parse().expect("the text is valid Rust")
+}
+
+fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStream, &'static str> {
+    let seeds = seeds(options)?;
+    let tokens = Vec::from_iter(item);
+
+    // Attributes such as `#[ignore]` belong to the test that libtest sees.
+    let mut test = code(&format!("#[::core::prelude::v1::test] {ON_OTHER_HOSTS}"));
+    let mut function = &tokens[..];
+    while let [hash @ TokenTree::Punct(_), attribute @ TokenTree::Group(contents), rest @ ..] = function {
+        if contents.stream().to_string().starts_with("should_panic") {
+            return Err("a cluster test cannot have `#[should_panic]`; assert the wrong result instead");
+        }
+        test.extend([hash.clone(), attribute.clone()]);
+        function = rest;
+    }
+    let name = function.iter().skip_while(|token| token.to_string() != "fn").nth(1);
+    let name = name.ok_or("expected a function such as `async fn name(cluster: Cluster)`")?;
+
+    let mut body = TokenStream::from_iter(function.iter().cloned());
+    body.extend(code(&format!(
+        r#"::seedbed_test::Test {{
+            path: concat!(module_path!(), "::", stringify!({name})),
+            package: env!("CARGO_PKG_NAME"),
+            is_binary: option_env!("CARGO_BIN_NAME").is_some(),
+            is_integration_test: option_env!("CARGO_TARGET_TMPDIR").is_some(),
+            features: {:?},
+            seeds: {seeds},
+        }}.run({name})"#,
+        features()
+    )));
+    test.extend(code(&format!("fn {name}()")));
+    test.extend([TokenTree::from(Group::new(Delimiter::Brace, body))]);
+    Ok(test)
+}
+
+/// The expression of the option `seeds`.
+fn seeds(options: TokenStream) -> Result<TokenStream, &'static str> {
+    match &Vec::from_iter(options)[..] {
+        [] => Ok(code("1")),
+        [name, equals, value @ ..] if name.to_string() == "seeds" && equals.to_string() == "=" => {
+            Ok(value.iter().cloned().collect())
+        }
+        _ => Err("expected no option, or `seeds = NUMBER`"),
+    }
+}
+
+/// The features of the crate that is being compiled, with commas between them. `dst` needs them to build it again.
+/// Cargo tells them only to the compiler, in which this macro runs.
+fn features() -> String {
+    let feature = |argument: &str| Some(argument.strip_prefix("feature=")?.trim_matches('"').to_owned());
+    Vec::from_iter(std::env::args_os().filter_map(|argument| feature(argument.to_str()?))).join(",")
+}

@@ -1,0 +1,62 @@
+//! The connection to the simulator: lines of JSON on a device. `seedbed-programs` defines the requests.
+
+use std::cell::RefCell;
+use std::fs::File;
+use std::io::{BufRead, BufReader, Write};
+
+use serde_json::{Value, json};
+
+/// The version of the protocol.
+pub(crate) const VERSION: u32 = 1;
+
+const DEVICE: &str = "/dev/seedbed";
+
+thread_local! {
+    // Each thread has its own, so one that waits for a reply blocks no other.
+    static CHANNEL: Option<RefCell<BufReader<File>>> = open();
+}
+
+fn open() -> Option<RefCell<BufReader<File>>> {
+    let file = File::options().read(true).write(true).open(DEVICE).ok()?;
+    Some(RefCell::new(BufReader::new(file)))
+}
+
+/// Whether this process runs in the simulator.
+pub(crate) fn is_simulated() -> bool {
+    CHANNEL.with(Option::is_some)
+}
+
+fn send(channel: &RefCell<BufReader<File>>, request: &Value) {
+    let line = format!("{request}\n");
+    channel.borrow_mut().get_mut().write_all(line.as_bytes()).expect("the device accepts any line");
+}
+
+/// Sends a request that has no reply. Outside of the simulator it does nothing.
+pub(crate) fn notify(notice: Value) {
+    // A task may be dropped while its thread ends.
+    _ = CHANNEL.try_with(|channel| {
+        if let Some(channel) = channel {
+            send(channel, &json!({ "notice": notice }));
+        }
+    });
+}
+
+/// Sends a request, and waits for its reply. An error describes a mistake of the test.
+fn try_call(call: Value) -> Result<Value, String> {
+    CHANNEL.with(|channel| {
+        let channel = channel.as_ref().ok_or("expected a call within `#[seedbed_test::cluster]`")?;
+        send(channel, &json!({ "call": call }));
+        let mut reply = String::new();
+        channel.borrow_mut().read_line(&mut reply).expect("the device can be read");
+        serde_json::from_str(&reply).expect("the simulator replies with a result")
+    })
+}
+
+/// As [`try_call`], but a mistake is a panic at the caller's line.
+#[track_caller]
+pub(crate) fn call(call: Value) -> Value {
+    match try_call(call) {
+        Ok(value) => value,
+        Err(mistake) => panic!("{mistake}"),
+    }
+}

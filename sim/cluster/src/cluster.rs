@@ -1,0 +1,163 @@
+//! The handle with which a test controls its cluster.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::fs;
+use std::ops::Deref;
+use std::path::Path;
+use std::process::Command;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::channel::call;
+use crate::{Fault, Injector, Node, Nodes, Outcome, Swarm, events, faults, node};
+
+/// The nodes of a test. It also has all methods of [`Injector`], which then act at once.
+///
+/// A call that boots nodes returns when each has opened a port, or else after one virtual second. Only the calling
+/// thread waits. The test fails if a node exits or panics, unless it is [supervised](Cluster::supervise).
+#[derive(Clone, Debug)]
+pub struct Cluster {
+    test: &'static str,
+    injector: Injector,
+}
+
+impl Deref for Cluster {
+    type Target = Injector;
+
+    fn deref(&self) -> &Injector {
+        &self.injector
+    }
+}
+
+impl Cluster {
+    pub(crate) fn new(test: &'static str) -> Cluster {
+        Cluster { test, injector: Injector::new() }
+    }
+
+    /// Adds a node that calls `main` at each boot.
+    ///
+    /// The node is a new process of the test's executable, with its own statics and its own disk. So `main` cannot
+    /// capture variables; pass them with [`Cluster::node_with`].
+    ///
+    /// # Panics
+    ///
+    /// If the name is taken, or is not made of lowercase letters, digits and hyphens.
+    #[track_caller]
+    pub fn node<R: Outcome<Kind>, Kind>(&self, name: &str, main: fn() -> R) -> Node {
+        add_node(name, node::code(self.test, main))
+    }
+
+    /// As [`Cluster::node`], with an argument that reaches the node as JSON.
+    ///
+    /// ```
+    /// # async fn serve(id: u64, peers: Vec<String>) {}
+    /// # fn test(cluster: seedbed_test::Cluster) {
+    /// cluster.node_with("a", (1, vec!["b".to_owned()]), |(id, peers)| serve(id, peers));
+    /// # }
+    /// ```
+    #[track_caller]
+    pub fn node_with<A, R, Kind>(&self, name: &str, argument: A, main: fn(A) -> R) -> Node
+    where
+        A: Serialize + DeserializeOwned,
+        R: Outcome<Kind>,
+    {
+        add_node(name, node::code_with(self.test, &argument, main))
+    }
+
+    /// Adds a node that runs a command at each boot, with the arguments, the added variables and the directory of
+    /// `command`. The program must be below `/usr` or in the workspace, and must stay in the foreground.
+    #[track_caller]
+    pub fn command(&self, name: &str, command: &Command) -> Node {
+        let text = OsStr::to_string_lossy;
+        let args = Vec::from_iter(command.get_args().map(text));
+        let env = BTreeMap::from_iter(command.get_envs().filter_map(|(name, value)| Some((text(name), text(value?)))));
+        let directory = command.get_current_dir();
+        let command = text(command.get_program());
+        add_node(name, json!({ "command": command, "args": args, "env": env, "directory": directory }))
+    }
+
+    /// Kills a node, and starts it on the same disk with another function or argument, as for an upgrade.
+    #[track_caller]
+    pub fn reconfigure<A, R, Kind>(&self, node: Node, argument: A, main: fn(A) -> R)
+    where
+        A: Serialize + DeserializeOwned,
+        R: Outcome<Kind>,
+    {
+        let code = node::code_with(self.test, &argument, main);
+        call(json!({ "reconfigure": { "name": node.name(), "code": code } }));
+    }
+
+    /// Boots nodes that a fault has taken down.
+    ///
+    /// # Panics
+    ///
+    /// If one is running.
+    #[track_caller]
+    pub fn boot(&self, nodes: impl Nodes) {
+        for name in nodes.names() {
+            call(json!({ "boot": name }));
+        }
+    }
+
+    /// Restarts these nodes 100 ms after an exit or a panic, as systemd would, instead of failing the test.
+    #[track_caller]
+    pub fn supervise(&self, nodes: impl Nodes) {
+        for name in nodes.names() {
+            call(json!({ "supervise": name }));
+        }
+    }
+
+    /// Returns whether a node is running.
+    #[track_caller]
+    pub fn is_up(&self, node: Node) -> bool {
+        call(json!({ "is_up": node.name() })) == true
+    }
+
+    /// Waits until a node listens on a TCP port, or has bound a UDP port.
+    ///
+    /// # Panics
+    ///
+    /// After a virtual minute.
+    #[track_caller]
+    pub fn wait_for_port(&self, node: Node, port: u16) {
+        call(json!({ "await_port": { "name": node.name(), "port": port } }));
+    }
+
+    /// Injects random faults until the result is healed. Each seed draws another mix, and `dst shrink` removes those
+    /// that a failure does not need.
+    #[track_caller]
+    pub fn swarm(&self, swarm: Swarm) -> Fault {
+        Fault::inject(json!({ "swarm": swarm.0 }))
+    }
+
+    /// Injects the faults of a scenario file until the result is healed. Their times count from now.
+    ///
+    /// Only `[[fault]]`, `[swarm]`, and `max_down` and `zones` of `[run]` are read. The nodes have the role `server`.
+    ///
+    /// # Panics
+    ///
+    /// If the file, whose path begins at the package, is unreadable or invalid.
+    #[track_caller]
+    pub fn scenario(&self, file: impl AsRef<Path>) -> Fault {
+        match fs::read_to_string(&file) {
+            Ok(text) => Fault::inject(json!({ "file": text })),
+            Err(error) => panic!("cannot read `{}`: {error}", file.as_ref().display()),
+        }
+    }
+
+    /// Checks, after the body of the test, that what it has declared has taken effect.
+    #[track_caller]
+    pub(crate) fn finish(&self) {
+        events::finish();
+        faults::finish();
+    }
+}
+
+#[track_caller]
+fn add_node(name: &str, code: Value) -> Node {
+    call(json!({ "add_node": { "name": name, "code": code } }));
+    Node::named(name)
+}

@@ -1,0 +1,203 @@
+//! The events of the nodes. The simulator puts them in one order, and a thread of the test fetches them.
+
+use std::any::{Any, type_name};
+use std::panic::{AssertUnwindSafe, Location, catch_unwind};
+use std::sync::{Mutex, MutexGuard, Once, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use tokio::sync::Notify;
+
+use crate::{Cluster, Node, channel};
+
+/// The virtual time for which a test waits for an event.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+static LOG: Mutex<Log> = Mutex::new(Log { events: Vec::new(), invariants: Vec::new() });
+static HAS_GROWN: Notify = Notify::const_new();
+
+struct Log {
+    events: Vec<Event>,
+    invariants: Vec<Invariant>,
+}
+
+struct Event {
+    node: Node,
+    name: String,
+    value: Value,
+    /// Whether a wait has returned it.
+    is_taken: bool,
+}
+
+struct Invariant {
+    /// The name of its type of event.
+    name: &'static str,
+    place: &'static Location<'static>,
+    check: Box<dyn FnMut(&Event) + Send>,
+}
+
+/// Reports an event of the running node, for [`Cluster::wait_for`], [`Cluster::invariant`] and
+/// [`Trigger::event`](crate::Trigger::event). These find it by its type. Outside of a cluster test, it does nothing.
+///
+/// # Panics
+///
+/// If the event cannot be converted to JSON.
+#[track_caller]
+pub fn emit<E: Serialize + DeserializeOwned>(event: E) {
+    let value = serde_json::to_value(event).expect("an event must be convertible to JSON");
+    channel::notify(json!({ "event": { "name": name::<E>(), "value": value } }));
+}
+
+pub(crate) fn name<E>() -> &'static str {
+    type_name::<E>()
+}
+
+fn log() -> MutexGuard<'static, Log> {
+    LOG.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Event {
+    fn decode<E: DeserializeOwned>(&self) -> E {
+        E::deserialize(&self.value).expect("an event must survive a conversion to JSON and back")
+    }
+}
+
+impl Invariant {
+    fn apply(&mut self, event: &Event) {
+        if event.name != self.name {
+            return;
+        }
+        let Err(panic) = catch_unwind(AssertUnwindSafe(|| (self.check)(event))) else { return };
+        let Event { node, name, value, .. } = event;
+        let message =
+            format!("the invariant at {} fails for {name} {value} of {node}: {}", self.place, text_of(&*panic));
+        channel::notify(json!({ "violation": { "place": self.place.to_string(), "message": message } }));
+    }
+}
+
+fn text_of(panic: &(dyn Any + Send)) -> &str {
+    let owned = panic.downcast_ref::<String>().map(String::as_str);
+    owned.or(panic.downcast_ref::<&str>().copied()).unwrap_or("it panicked")
+}
+
+/// Adds the new events to the log, and passes them to the invariants. With `wait`, there is at least one.
+fn fetch(wait: bool) {
+    let from = log().events.len();
+    let fetched = channel::call(json!({ "events": { "from": from, "wait": wait } }));
+    let mut log = log();
+    // Another thread may have fetched some of them meanwhile.
+    for fields in fetched.as_array().into_iter().flatten().skip(log.events.len() - from) {
+        let text = |key: &str| fields[key].as_str().expect("an event has a node and a name");
+        let event = Event {
+            node: Node::named(text("node")),
+            name: text("name").to_owned(),
+            value: fields["value"].clone(),
+            is_taken: false,
+        };
+        for invariant in &mut log.invariants {
+            invariant.apply(&event);
+        }
+        log.events.push(event);
+    }
+    HAS_GROWN.notify_waiters();
+}
+
+fn start_fetching() {
+    static START: Once = Once::new();
+    START.call_once(|| {
+        thread::spawn(|| {
+            loop {
+                fetch(true);
+            }
+        });
+    });
+}
+
+/// Takes the earliest event that is wanted.
+fn take<E: DeserializeOwned>(is_wanted: &mut impl FnMut(Node, &E) -> bool) -> Option<(Node, E)> {
+    for event in log().events.iter_mut().filter(|event| event.name == name::<E>() && !event.is_taken) {
+        let decoded = event.decode();
+        if is_wanted(event.node, &decoded) {
+            event.is_taken = true;
+            return Some((event.node, decoded));
+        }
+    }
+    None
+}
+
+/// Checks the last events, and fails the test if an invariant has never had one.
+#[track_caller]
+pub(crate) fn finish() {
+    if log().invariants.is_empty() {
+        return;
+    }
+    fetch(false);
+    let log = log();
+    for Invariant { name, place, .. } in &log.invariants {
+        let is_evaluated = log.events.iter().any(|event| event.name == *name);
+        assert!(is_evaluated, "the invariant at {place} was never evaluated: no node has emitted a `{name}`");
+    }
+}
+
+impl Cluster {
+    /// Returns the earliest [emitted](emit) event that is wanted, and that no other wait has returned. That may be one
+    /// from before this call.
+    ///
+    /// # Panics
+    ///
+    /// If there is none within a virtual minute.
+    #[track_caller]
+    pub fn wait_for<E: DeserializeOwned>(
+        &self,
+        mut is_wanted: impl FnMut(Node, &E) -> bool,
+    ) -> impl Future<Output = (Node, E)> {
+        let place = Location::caller();
+        start_fetching();
+        async move {
+            let deadline = tokio::time::Instant::now() + TIMEOUT;
+            loop {
+                let has_grown = HAS_GROWN.notified();
+                if let Some(found) = take(&mut is_wanted) {
+                    return found;
+                }
+                if tokio::time::timeout_at(deadline, has_grown).await.is_err() {
+                    let name = name::<E>();
+                    let count = log().events.iter().filter(|event| event.name == name).count();
+                    panic!("{place} has waited in vain for {TIMEOUT:?}; the nodes have emitted {count} of `{name}`");
+                }
+            }
+        }
+    }
+
+    /// As [`Cluster::wait_for`], for a test that is not `async`.
+    #[track_caller]
+    pub fn blocking_wait_for<E: DeserializeOwned>(&self, is_wanted: impl FnMut(Node, &E) -> bool) -> (Node, E) {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
+        runtime.expect("a timer needs no resources").block_on(self.wait_for(is_wanted))
+    }
+
+    /// Calls `check` with each [emitted](emit) event of a type, from all nodes and in the order of their occurrence. A
+    /// panic in it ends the run. The test also fails if there is no such event.
+    ///
+    /// ```
+    /// # fn test(cluster: seedbed_test::Cluster) {
+    /// type Term = u64;
+    /// let mut leaders = std::collections::BTreeMap::new();
+    /// cluster.invariant(move |node, term: Term| assert_eq!(*leaders.entry(term).or_insert(node), node));
+    /// # }
+    /// ```
+    #[track_caller]
+    pub fn invariant<E: DeserializeOwned>(&self, mut check: impl FnMut(Node, E) + Send + 'static) {
+        let check = Box::new(move |event: &Event| check(event.node, event.decode()));
+        let mut invariant = Invariant { name: name::<E>(), place: Location::caller(), check };
+        let mut log = log();
+        for event in &log.events {
+            invariant.apply(event);
+        }
+        log.invariants.push(invariant);
+        start_fetching();
+    }
+}

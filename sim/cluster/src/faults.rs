@@ -1,0 +1,324 @@
+//! The faults of a scenario file as calls. Each becomes an entry of `[[fault]]`.
+
+use std::panic::Location;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::channel::call;
+use crate::settings::time;
+use crate::{Disk, DnsAnswer, Link, MessageFault, Nodes, Trigger};
+
+/// The faults that wait for a trigger, and the lines that have asked for them.
+static AIMED: Mutex<Vec<(Fault, &Location<'_>)>> = Mutex::new(Vec::new());
+
+/// Faults that a test has asked for. They last until they are healed, also if this value is dropped.
+#[derive(Clone, Copy, Debug)]
+pub struct Fault(u64);
+
+impl Fault {
+    #[track_caller]
+    pub(crate) fn inject(faults: Value) -> Fault {
+        Fault(call(json!({ "inject": faults })).as_u64().expect("the reply is a number"))
+    }
+
+    /// Undoes the faults, and waits for the nodes that this boots. It has no effect on faults that are over.
+    #[track_caller]
+    pub fn heal(self) {
+        call(json!({ "heal": self.0 }));
+    }
+
+    /// Returns whether any of the faults has been injected.
+    #[track_caller]
+    pub fn has_fired(self) -> bool {
+        self.why_not_fired().is_none()
+    }
+
+    #[track_caller]
+    fn why_not_fired(self) -> Option<String> {
+        call(json!({ "why_not_fired": self.0 })).as_str().map(str::to_owned)
+    }
+}
+
+/// Fails the test if a trigger has never fired, since it has then not tested what it says.
+#[track_caller]
+pub(crate) fn finish() {
+    for (fault, place) in AIMED.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+        if let Some(why) = fault.why_not_fired() {
+            panic!("the fault at {place} has not happened: {why}");
+        }
+    }
+}
+
+/// Injects faults, which have the names and the effects of those in scenario files; see "Faults" in the Seedbed book.
+///
+/// Each method panics if its fault cannot happen, such as the crash of a node that is off.
+///
+/// ```
+/// # use std::time::Duration;
+/// # use seedbed_test::{Cluster, Node, Trigger};
+/// # fn test(cluster: Cluster, a: Node, b: Node, c: Node) {
+/// let split = cluster.partition(a, [b, c]);
+/// split.heal();
+/// cluster.when(Trigger::syscall_entry("fsync").on(a)).lasting(Duration::from_secs(1)).crash(a);
+/// # }
+/// ```
+#[derive(Clone, Debug)]
+#[must_use = "it injects nothing until a fault is named"]
+pub struct Injector {
+    trigger: Option<Trigger>,
+    duration: Option<Duration>,
+}
+
+impl Injector {
+    pub(crate) fn new() -> Injector {
+        Injector { trigger: None, duration: None }
+    }
+
+    /// Returns an injector whose faults wait for a trigger. The test fails at its end if that has never fired.
+    pub fn when(&self, trigger: Trigger) -> Injector {
+        Injector { trigger: Some(trigger), duration: self.duration }
+    }
+
+    /// Returns an injector whose faults heal by themselves after this much virtual time.
+    pub fn lasting(&self, duration: Duration) -> Injector {
+        Injector { trigger: self.trigger.clone(), duration: Some(duration) }
+    }
+
+    /// Loses all packets between two sets of nodes. Any other node still reaches both.
+    #[track_caller]
+    pub fn partition(&self, one: impl Nodes, other: impl Nodes) -> Fault {
+        self.inject(json!({ "partition": { "groups": [one.names(), other.names()] } }))
+    }
+
+    /// Holds back the packets between two sets of nodes, in both directions. Healing the fault releases them.
+    #[track_caller]
+    pub fn hold(&self, one: impl Nodes, other: impl Nodes) -> Fault {
+        let clog = |from, to| json!({ "clog": { "from": from, "to": to } });
+        self.request(&[clog(one.names(), other.names()), clog(other.names(), one.names())])
+    }
+
+    /// Resets the TCP connections between two sets of nodes, if there are any.
+    #[track_caller]
+    pub fn reset(&self, one: impl Nodes, other: impl Nodes) -> Fault {
+        self.request(&[json!({ "reset": { "from": one.names(), "to": other.names() } })])
+    }
+
+    /// Cuts the power, so that unsynced data may be lost. The nodes boot when the fault is healed.
+    #[track_caller]
+    pub fn crash(&self, nodes: impl Nodes) -> Fault {
+        self.inject(json!({ "crash": nodes.names() }))
+    }
+
+    /// Cuts the power, and boots the nodes at once.
+    #[track_caller]
+    pub fn crash_restart(&self, nodes: impl Nodes) -> Fault {
+        self.inject(json!({ "crash_restart": nodes.names() }))
+    }
+
+    /// Cuts the power, and erases the disks. The nodes boot when the fault is healed.
+    #[track_caller]
+    pub fn wipe(&self, nodes: impl Nodes) -> Fault {
+        self.inject(json!({ "wipe": nodes.names() }))
+    }
+
+    /// Kills the processes, whose unsynced data survives. They start again when the fault is healed.
+    #[track_caller]
+    pub fn kill(&self, nodes: impl Nodes) -> Fault {
+        self.inject(json!({ "kill": nodes.names() }))
+    }
+
+    /// Sends `SIGTERM`. When the fault is healed, what is left is killed, and the nodes start again.
+    #[track_caller]
+    pub fn terminate(&self, nodes: impl Nodes) -> Fault {
+        self.inject(json!({ "terminate": nodes.names() }))
+    }
+
+    /// As [`Injector::kill`], and gives the nodes new IP addresses, which their names follow.
+    #[track_caller]
+    pub fn readdress(&self, nodes: impl Nodes) -> Fault {
+        self.inject(json!({ "readdress": nodes.names() }))
+    }
+
+    /// Suspends all threads. Clocks and the network keep running.
+    #[track_caller]
+    pub fn pause(&self, nodes: impl Nodes) -> Fault {
+        self.inject(json!({ "pause": nodes.names() }))
+    }
+
+    /// Suspends one thread on each node: that of the trigger, or else the next to complete a system call.
+    #[track_caller]
+    pub fn preempt(&self, nodes: impl Nodes) -> Fault {
+        self.inject(json!({ "preempt": nodes.names() }))
+    }
+
+    /// Cuts off each of the nodes from all others, including the client.
+    #[track_caller]
+    pub fn isolate(&self, nodes: impl Nodes) -> Fault {
+        self.inject(json!({ "isolate": nodes.names() }))
+    }
+
+    /// Lets each node receive only from enough of its neighbours in this order to form a majority.
+    #[track_caller]
+    pub fn ring(&self, nodes: impl Nodes) -> Fault {
+        self.inject(json!({ "ring": nodes.names() }))
+    }
+
+    /// Partitions the nodes into two random halves.
+    #[track_caller]
+    pub fn halves(&self, nodes: impl Nodes) -> Fault {
+        self.inject(json!({ "halves": nodes.names() }))
+    }
+
+    /// Partitions the nodes into two random halves, except for one that reaches both.
+    #[track_caller]
+    pub fn bridge(&self, nodes: impl Nodes) -> Fault {
+        self.inject(json!({ "bridge": nodes.names() }))
+    }
+
+    /// Lets no read, write or sync complete.
+    #[track_caller]
+    pub fn disk_stall(&self, nodes: impl Nodes) -> Fault {
+        self.inject(json!({ "disk_stall": nodes.names() }))
+    }
+
+    /// Makes the next sync abort the file system's journal. Such a node reboots when the fault is healed.
+    #[track_caller]
+    pub fn abort_journal(&self, nodes: impl Nodes) -> Fault {
+        self.inject(json!({ "abort_journal": nodes.names() }))
+    }
+
+    /// Sends `SIGKILL` to one process on each node whose command line contains a text.
+    #[track_caller]
+    pub fn kill_process(&self, nodes: impl Nodes, matching: &str) -> Fault {
+        self.inject(json!({ "kill_process": { "nodes": nodes.names(), "matching": matching } }))
+    }
+
+    /// Loses the packets in one direction.
+    #[track_caller]
+    pub fn one_way(&self, from: impl Nodes, to: impl Nodes) -> Fault {
+        self.inject(json!({ "one_way": { "from": from.names(), "to": to.names() } }))
+    }
+
+    /// Holds back the packets in one direction. They arrive when the fault is healed.
+    #[track_caller]
+    pub fn clog(&self, from: impl Nodes, to: impl Nodes) -> Fault {
+        self.inject(json!({ "clog": { "from": from.names(), "to": to.names() } }))
+    }
+
+    /// Changes the links in one direction.
+    #[track_caller]
+    pub fn link(&self, from: impl Nodes, to: impl Nodes, set: Link) -> Fault {
+        self.inject(json!({ "link": { "from": from.names(), "to": to.names(), "set": set.0 } }))
+    }
+
+    /// Disturbs the one message at which a [trigger](Injector::when) has fired.
+    #[track_caller]
+    pub fn message(&self, fault: MessageFault) -> Fault {
+        self.inject(json!({ "message": fault.name() }))
+    }
+
+    /// Fails the one system call at which [`Trigger::syscall_entry`] has fired, with an error such as `ENOSPC`.
+    #[track_caller]
+    pub fn errno(&self, name: &str) -> Fault {
+        self.inject(json!({ "errno": name }))
+    }
+
+    /// Disturbs the lookups of names on the nodes.
+    #[track_caller]
+    pub fn dns(&self, nodes: impl Nodes, answer: DnsAnswer) -> Fault {
+        self.inject(json!({ "dns": { "nodes": nodes.names(), "answer": answer.name() } }))
+    }
+
+    /// Lets each step of a thread take this much virtual time.
+    #[track_caller]
+    pub fn slow_cpu(&self, nodes: impl Nodes, poll: Duration) -> Fault {
+        self.inject(json!({ "slow_cpu": { "nodes": nodes.names(), "poll": time(poll) } }))
+    }
+
+    /// Leaves only this many bytes free.
+    #[track_caller]
+    pub fn disk_full(&self, nodes: impl Nodes, free: u64) -> Fault {
+        self.inject(json!({ "disk_full": { "nodes": nodes.names(), "free": format!("{free}B") } }))
+    }
+
+    /// Flips one bit in each of some durable sectors. In the pattern `files`, `*` matches any characters.
+    #[track_caller]
+    pub fn bit_rot(&self, nodes: impl Nodes, files: &str, sectors: u64) -> Fault {
+        self.inject(json!({ "bit_rot": { "nodes": nodes.names(), "files": files, "sectors": sectors } }))
+    }
+
+    /// Makes some durable sectors unreadable. In the pattern `files`, `*` matches any characters.
+    #[track_caller]
+    pub fn bad_sectors(&self, nodes: impl Nodes, files: &str, sectors: u64) -> Fault {
+        self.inject(json!({ "bad_sectors": { "nodes": nodes.names(), "files": files, "sectors": sectors } }))
+    }
+
+    /// Crashes and boots the nodes again and again.
+    #[track_caller]
+    pub fn crash_loop(&self, nodes: impl Nodes, up: Duration, down: Duration) -> Fault {
+        self.inject(json!({ "crash_loop": { "nodes": nodes.names(), "up": time(up), "down": time(down) } }))
+    }
+
+    /// Steps the wall clock, and lets both clocks drift by this many parts per million. Both numbers may be negative.
+    #[track_caller]
+    pub fn clock(&self, nodes: impl Nodes, offset_ms: i64, drift_ppm: i64) -> Fault {
+        let offset = format!("{offset_ms}ms");
+        self.inject(json!({ "clock": { "nodes": nodes.names(), "offset": offset, "drift_ppm": drift_ppm } }))
+    }
+
+    /// Changes the disks of the nodes.
+    #[track_caller]
+    pub fn disk(&self, nodes: impl Nodes, Disk(mut set): Disk) -> Fault {
+        let mut fault = json!({ "nodes": nodes.names() });
+        if let Some(files) = set.remove("files") {
+            fault["files"] = files;
+        }
+        fault["set"] = set.into();
+        self.inject(json!({ "disk": fault }))
+    }
+
+    /// Clogs the links of one node after another, and releases them in another order, all within a duration.
+    #[track_caller]
+    pub fn swizzle(&self, nodes: impl Nodes, within: Duration) -> Fault {
+        self.lasting(within).inject(json!({ "swizzle": nodes.names() }))
+    }
+
+    /// Asks for a fault that must happen.
+    #[track_caller]
+    fn inject(&self, action: Value) -> Fault {
+        let fault = self.request(&[action]);
+        if self.trigger.is_none()
+            && let Some(why) = fault.why_not_fired()
+        {
+            panic!("the fault cannot be injected: {why}");
+        }
+        fault
+    }
+
+    #[track_caller]
+    fn request(&self, actions: &[Value]) -> Fault {
+        let place = Location::caller();
+        let mut rules = Vec::new();
+        for action in actions {
+            // Reports show this name.
+            let suffix = if rules.is_empty() { "" } else { "-back" };
+            let mut rule = json!({ "name": format!("line-{}{suffix}", place.line()), "do": action });
+            match &self.trigger {
+                Some(trigger) => rule["when"] = trigger.0.clone(),
+                None => rule["at"] = time(Duration::ZERO),
+            }
+            if let Some(duration) = self.duration {
+                rule["for"] = time(duration);
+            }
+            rules.push(rule);
+        }
+
+        let fault = Fault::inject(json!({ "rules": rules }));
+        if self.trigger.is_some() {
+            AIMED.lock().unwrap_or_else(PoisonError::into_inner).push((fault, place));
+        }
+        fault
+    }
+}

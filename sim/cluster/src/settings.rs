@@ -1,0 +1,167 @@
+//! The arguments of faults. Their keys are those of scenario files, and the simulator checks their ranges.
+
+use std::time::Duration;
+
+use serde_json::{Map, Value, json};
+
+pub(crate) fn time(duration: Duration) -> Value {
+    format!("{}ns", duration.as_nanos()).into()
+}
+
+fn constant(latency: Duration) -> Value {
+    json!({ "constant": time(latency) })
+}
+
+fn rate(bytes_per_second: u64) -> Value {
+    format!("{bytes_per_second}B/s").into()
+}
+
+/// Defines a builder of a table, with a method for each key.
+macro_rules! settings {
+    ($(#[$doc:meta])* $name:ident { $($(#[$key_doc:meta])* $key:ident: $type:ty => $encode:expr,)+ }) => {
+        $(#[$doc])*
+        #[derive(Clone, Debug, Default)]
+        #[must_use]
+        pub struct $name(pub(crate) Map<String, Value>);
+
+        impl $name {
+            /// Returns the defaults.
+            pub fn new() -> $name {
+                $name::default()
+            }
+
+            $($(#[$key_doc])*
+            pub fn $key(mut self, value: $type) -> $name {
+                self.0.insert(stringify!($key).to_owned(), $encode(value));
+                self
+            })+
+        }
+    };
+}
+
+settings! {
+    /// The changes of [`Injector::link`](crate::Injector::link), such as `Link::new().loss(0.1)`.
+    Link {
+        /// The time that a packet takes.
+        latency: Duration => constant,
+        /// The probability that a packet is lost.
+        loss: f64 => Value::from,
+        /// The probability that it arrives twice.
+        duplicate: f64 => Value::from,
+        /// The probability that it is delayed, so that others overtake it.
+        reorder: f64 => Value::from,
+        /// The longest such delay.
+        reorder_by: Duration => time,
+        /// The bytes per second.
+        bandwidth: u64 => rate,
+    }
+}
+
+settings! {
+    /// The changes of [`Injector::disk`](crate::Injector::disk), such as `Disk::new().sync_error(1.0)`.
+    Disk {
+        /// The affected files, as a pattern in which `*` matches any characters. The default is the whole disk.
+        files: &str => Value::from,
+        /// The time that a read takes.
+        read: Duration => constant,
+        /// The time that a write takes.
+        write: Duration => constant,
+        /// The time that a sync takes.
+        sync: Duration => constant,
+        /// The bytes per second.
+        bandwidth: u64 => rate,
+        /// The probability that a read fails.
+        read_error: f64 => Value::from,
+        /// The probability that a write fails.
+        write_error: f64 => Value::from,
+        /// The probability that a sync fails.
+        sync_error: f64 => Value::from,
+        /// The probability that a read returns wrong bytes.
+        corrupt_read: f64 => Value::from,
+        /// The probability that a write reaches the wrong place.
+        misdirect: f64 => Value::from,
+        /// Whether a sync succeeds without making anything durable.
+        lying_sync: bool => Value::from,
+    }
+}
+
+settings! {
+    /// The kinds of fault of [`Cluster::swarm`](crate::Cluster::swarm), such as `Swarm::new().crashes(false)`.
+    /// Those from `crashes` to `slow_disks` are on by default, and the others off.
+    Swarm {
+        /// The time that the system takes to detect a failure, one second by default. All durations follow it.
+        timeout: Duration => time,
+        /// Power losses.
+        crashes: bool => Value::from,
+        /// `SIGKILL` and `SIGTERM`.
+        kills: bool => Value::from,
+        /// Pauses and slow processors, also of the client.
+        pauses: bool => Value::from,
+        /// Partitions of any shape, also of the client.
+        partitions: bool => Value::from,
+        /// Lost, duplicated and delayed packets.
+        bad_links: bool => Value::from,
+        /// Slow and stalled disks.
+        slow_disks: bool => Value::from,
+        /// Failing writes and syncs. [Supervise](crate::Cluster::supervise) nodes that panic or exit then.
+        disk_errors: bool => Value::from,
+        /// Disks without free space.
+        full_disks: bool => Value::from,
+        /// Bit rot, unreadable sectors and wrong bytes.
+        corruption: bool => Value::from,
+        /// The loss of a whole disk.
+        wipes: bool => Value::from,
+        /// The largest drift of a clock, in parts per million.
+        drift_ppm: u32 => Value::from,
+        /// The largest offset of a wall clock.
+        clock_offset: Duration => time,
+    }
+}
+
+/// What becomes of one message. On a TCP connection, only `Delay` and `Reset` are possible.
+#[derive(Clone, Copy, Debug)]
+pub enum MessageFault {
+    /// It is lost.
+    Drop,
+    /// It arrives when the fault is healed.
+    Delay,
+    /// It arrives once more when the fault is healed.
+    Duplicate,
+    /// It arrives once more after the next boot of its receiver.
+    DuplicateAfterBoot,
+    /// Its connection is reset.
+    Reset,
+}
+
+impl MessageFault {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            MessageFault::Drop => "drop",
+            MessageFault::Delay => "delay",
+            MessageFault::Duplicate => "duplicate",
+            MessageFault::DuplicateAfterBoot => "duplicate_after_boot",
+            MessageFault::Reset => "reset",
+        }
+    }
+}
+
+/// How the name server treats a query.
+#[derive(Clone, Copy, Debug)]
+pub enum DnsAnswer {
+    /// It answers with an error.
+    Fail,
+    /// It does not answer.
+    Stall,
+    /// It answers with the address that a node has had before.
+    Stale,
+}
+
+impl DnsAnswer {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            DnsAnswer::Fail => "fail",
+            DnsAnswer::Stall => "stall",
+            DnsAnswer::Stale => "stale",
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! Each fault has its effect, and no longer once it is healed.
+
+use std::io::Read;
+use std::net::{TcpStream, ToSocketAddrs};
+use std::thread::{sleep, spawn};
+use std::time::Instant;
+
+use seedbed_test::{Cluster, Disk, DnsAnswer, Fault, Injector, Link, MessageFault, Node, Swarm, Trigger, cluster};
+
+use crate::server::{SECOND, ask, reaches, serve, three};
+
+/// Checks that something works exactly while no fault is active.
+#[track_caller]
+fn assert_breaks(fault: Fault, works: impl Fn() -> bool) {
+    assert!(!works(), "the fault has no effect");
+    fault.heal();
+    assert!(works(), "the fault is not healed");
+}
+
+#[cluster]
+fn of_nodes(cluster: Cluster) {
+    let a = cluster.node("a", serve);
+    let works = || ask(a, "count").is_ok();
+    let address = || ("a", 1).to_socket_addrs().unwrap().next();
+    let first_address = address();
+    for fault in [
+        Injector::crash,
+        Injector::kill,
+        Injector::terminate,
+        Injector::readdress,
+        Injector::pause,
+        Injector::preempt,
+        Injector::isolate,
+        Injector::wipe,
+    ] {
+        assert_breaks(fault(&cluster, a), works);
+    }
+    assert_ne!(address(), first_address);
+    assert_breaks(cluster.crash_loop(a, SECOND, 9 * SECOND), works);
+    assert_breaks(cluster.slow_cpu(a, 2 * SECOND), works);
+
+    cluster.crash_restart(a);
+    assert_eq!(ask(a, "count").unwrap(), "1");
+    cluster.kill_process(a, "--exact");
+    sleep(SECOND);
+    assert_eq!(ask(a, "count").unwrap(), "1");
+}
+
+#[cluster]
+fn of_the_network(cluster: Cluster) {
+    let all @ [a, b, c] = three(&cluster);
+    let works = || reaches(a, b) && reaches(b, c) && reaches(c, a);
+    for fault in [Injector::partition, Injector::one_way, Injector::clog, Injector::hold] {
+        assert_breaks(fault(&cluster, a, b), works);
+    }
+    for fault in [Injector::ring, Injector::halves, Injector::bridge] {
+        assert_breaks(fault(&cluster, all), works);
+    }
+    for link in [Link::new().loss(1.0), Link::new().latency(2 * SECOND), Link::new().bandwidth(10)] {
+        let fault = cluster.link(a, b, link);
+        assert!(!works());
+        fault.heal();
+        sleep(60 * SECOND);
+        assert!(works());
+    }
+    assert_breaks(cluster.dns(a, DnsAnswer::Fail), works);
+    let swizzle = cluster.swizzle(all, 600 * SECOND);
+    sleep(300 * SECOND);
+    assert_breaks(swizzle, works);
+
+    let mut stream = TcpStream::connect("a:7000").unwrap();
+    cluster.reset(Node::CLIENT, a);
+    assert!(stream.read(&mut [0]).is_err());
+}
+
+#[cluster]
+fn of_disks(cluster: Cluster) {
+    let a = cluster.node("a", serve);
+    let works = || ask(a, "write value").is_ok() && ask(a, "sync").is_ok();
+    assert_breaks(cluster.disk_full(a, 0), works);
+    assert_breaks(cluster.disk_stall(a), works);
+    assert_breaks(cluster.abort_journal(a), works);
+    assert_breaks(cluster.disk(a, Disk::new().files("*/value").write_error(1.0).sync_error(1.0)), works);
+    for damage in [Injector::bit_rot, Injector::bad_sectors] {
+        assert!(works());
+        damage(&cluster, a, "*/value", 1);
+        cluster.crash_restart(a);
+        assert_ne!(ask(a, "read").ok().as_deref(), Some("value"));
+    }
+}
+
+#[cluster]
+fn of_clocks(cluster: Cluster) {
+    let [a, b, _] = three(&cluster);
+    let time = |node| ask(node, "time").unwrap().parse::<u64>().unwrap();
+    assert_breaks(cluster.clock(a, -60_000, 0), || time(a).abs_diff(time(b)) < 2);
+}
+
+#[cluster]
+fn a_held_request_arrives_when_it_is_released(cluster: Cluster) {
+    let a = cluster.node("a", serve);
+    let held = cluster.hold(Node::CLIENT, a);
+    let request = spawn(move || ask(a, "count"));
+    sleep(SECOND);
+    assert!(!request.is_finished());
+    held.heal();
+    assert_eq!(request.join().unwrap().unwrap(), "1");
+}
+
+#[cluster]
+fn a_trigger_fires_once_at_its_moment(cluster: Cluster) {
+    let a = cluster.node("a", serve);
+    let full = cluster.when(Trigger::syscall_entry("write").path("*/value").nth(2)).errno("ENOSPC");
+    assert!(ask(a, "write 1").is_ok() && !full.has_fired());
+    assert!(ask(a, "write 2").unwrap_err().to_string().contains("No space"));
+
+    cluster.when(Trigger::sent("^OK").on(a).peer(Node::CLIENT)).message(MessageFault::Reset);
+    assert!(ask(a, "count").is_err());
+    cluster.when(Trigger::delivered("^count")).lasting(SECOND).message(MessageFault::Delay);
+    let began = Instant::now();
+    assert_eq!(ask(a, "count").unwrap(), "2");
+    assert!(began.elapsed() >= SECOND);
+
+    assert_breaks(cluster.when(Trigger::event::<u64>()).kill(a), || ask(a, "emit 1").is_ok());
+    assert_breaks(cluster.when(Trigger::syscall_exit("fsync")).kill(a), || ask(a, "sync").is_ok());
+}
+
+#[cluster]
+fn the_times_of_a_file_count_from_the_call(cluster: Cluster) {
+    let a = cluster.node("a", serve);
+    sleep(9 * SECOND);
+    std::fs::write("faults.toml", "run.max_down = 'all'\n[[fault]]\nat = '2s'\ndo.kill = 'server'").unwrap();
+    let faults = cluster.scenario("faults.toml");
+    sleep(SECOND);
+    assert!(cluster.is_up(a));
+    sleep(2 * SECOND);
+    assert_breaks(faults, || cluster.is_up(a));
+}
+
+#[cluster(seeds = 40)]
+fn nothing_is_left_of_a_swarm_that_is_healed(cluster: Cluster) {
+    let [a, b, c] = three(&cluster);
+    let swarm = cluster.swarm(Swarm::new().wipes(true).disk_errors(true).drift_ppm(100).clock_offset(SECOND));
+    for _ in 0..10 {
+        reaches(a, b);
+        sleep(SECOND / 2);
+    }
+    swarm.heal();
+    sleep(60 * SECOND);
+    assert!(reaches(a, b) && reaches(b, c) && reaches(c, a));
+}

@@ -1,0 +1,6 @@
+//! Cluster tests of a small server. They need `dst`, which `.ci/run cluster` builds and names.
+
+mod faults;
+mod nodes;
+mod reports;
+mod server;

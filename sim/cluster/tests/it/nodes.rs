@@ -1,0 +1,79 @@
+//! The code of nodes, their events, and histories that pass.
+
+use std::io;
+use std::process::Command;
+use std::thread::sleep;
+
+use seedbed_test::{Cluster, History, Model, cluster, emit};
+
+use crate::server::{SECOND, ask, serve};
+
+#[cluster(seeds = 3)]
+fn statics_die_with_a_node_and_synced_files_do_not(cluster: Cluster) -> io::Result<()> {
+    let [a, b] = ["a", "b"].map(|name| cluster.node(name, serve));
+    for command in ["count", "write kept", "sync"] {
+        ask(a, command)?;
+    }
+    assert_eq!([ask(a, "count")?, ask(b, "count")?], ["2", "1"]);
+    assert!(ask(b, "read").is_err());
+    cluster.crash([a, b]);
+    cluster.boot(a);
+    assert_eq!([ask(a, "count")?, ask(a, "read")?], ["1", "kept"]);
+    assert!(cluster.is_up(a) && !cluster.is_up(b));
+    Ok(())
+}
+
+async fn announce(version: String) {
+    emit((version, tokio::runtime::Handle::current().metrics().num_workers()));
+    std::future::pending().await
+}
+
+#[cluster]
+async fn an_async_node_has_its_argument_and_several_workers(cluster: Cluster) {
+    let a = cluster.node_with("a", "old".to_owned(), announce);
+    cluster.reconfigure(a, "new".to_owned(), announce);
+    for expected in ["old", "new"] {
+        let (_, (version, workers)) = cluster.wait_for(|node, _: &(String, usize)| node == a).await;
+        assert!(version == expected && workers > 1);
+    }
+}
+
+#[cluster]
+fn a_node_can_be_a_command(cluster: Cluster) {
+    let mut command = Command::new("sh");
+    command.args(["-c", "sleep 5; exec python3 -m http.server $PORT"]).env("PORT", "80").env("PATH", "/usr/bin");
+    let web = cluster.command("web", command.current_dir("/etc"));
+    assert!(std::net::TcpStream::connect("web:80").is_err());
+    cluster.wait_for_port(web, 80);
+    assert!(std::net::TcpStream::connect("web:80").is_ok());
+}
+
+#[cluster]
+fn a_supervised_node_restarts_after_a_panic(cluster: Cluster) {
+    let a = cluster.node("a", serve);
+    cluster.supervise(a);
+    assert!(ask(a, "count").is_ok() && ask(a, "panic").is_err());
+    sleep(SECOND);
+    assert_eq!(ask(a, "count").unwrap(), "1");
+}
+
+#[cluster]
+fn a_wait_leaves_the_events_that_it_does_not_want(cluster: Cluster) {
+    let a = cluster.node("a", serve);
+    cluster.invariant(|_, number: u64| assert!(number < 3));
+    assert!(ask(a, "emit 1").is_ok() && ask(a, "emit 2").is_ok());
+    assert_eq!(cluster.blocking_wait_for(|_, number: &u64| *number == 2), (a, 2));
+    assert_eq!(cluster.blocking_wait_for(|_, _: &u64| true), (a, 1));
+}
+
+#[cluster]
+fn an_unknown_write_may_take_effect_and_a_failed_one_does_not(_: Cluster) {
+    let history = History::new(Model::Register);
+    history.read("k").ok(None::<u64>);
+    history.write("k", 1).ok(());
+    history.write("k", 2).fail();
+    history.cas("k", 2, 3).ok(false);
+    history.cas("k", 1, 4).ok(true);
+    history.write("k", 5).end(Err::<(), _>("timed out"));
+    history.read("k").ok(5);
+}

@@ -1,0 +1,152 @@
+//! Tests that fail, as `cargo test` and the commands of `dst` show them.
+
+#![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+
+use std::env;
+use std::process::Command;
+
+/// Defines cluster tests that only the tests below run.
+macro_rules! failing {
+    ($(fn $name:ident($cluster:ident, $a:ident) $body:block)+) => {$(
+        #[seedbed_test::cluster]
+        #[ignore = "it fails, and another test runs it"]
+        fn $name($cluster: seedbed_test::Cluster) {
+            let $a = $cluster.node("a", crate::server::serve);
+            $body
+        }
+    )+};
+}
+
+mod subjects {
+    use seedbed_test::{History, Link, Model, Swarm, Trigger};
+
+    use crate::server::{SECOND, ask, serve};
+
+    failing! {
+        fn asserts(cluster, a) { assert_eq!(ask(a, "count").unwrap(), "2", "as planned") }
+        fn boots_twice(cluster, a) { cluster.boot(a) }
+        fn kills_twice(cluster, a) { _ = [cluster.kill(a), cluster.kill(a)] }
+        fn repeats_a_name(cluster, a) { cluster.node(a.name(), serve); }
+        fn loses_too_much(cluster, a) { cluster.link(a, a, Link::new().loss(2.0)); }
+        fn misses_its_trigger(cluster, a) { cluster.when(Trigger::sent("never")).kill(a); }
+        fn has_a_panic(cluster, a) { _ = ask(a, "panic") }
+        fn has_no_event(cluster, _a) { cluster.invariant(|_, _: u64| {}) }
+        fn waits_in_vain(cluster, _a) { cluster.blocking_wait_for(|_, _: &u64| true); }
+        fn has_no_success(cluster, _a) { History::new(Model::Register).write("k", 1).fail() }
+        fn breaks_an_invariant(cluster, a) {
+            cluster.invariant(|_, number: u64| assert!(number < 3, "too large"));
+            _ = ask(a, "emit 3");
+        }
+        fn loses_a_write(cluster, a) {
+            let history = History::new(Model::Register);
+            cluster.swarm(Swarm::new());
+            for round in 0..20 {
+                let value = format!("value-{round}");
+                history.write("k", &value).end(ask(a, &format!("write {value}")).map(drop));
+                std::thread::sleep(SECOND / 4);
+                history.read("k").end(ask(a, "read"));
+            }
+        }
+    }
+}
+
+#[track_caller]
+fn output(command: &mut Command, code: i32) -> String {
+    let output = command.output().unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert_eq!(output.status.code(), Some(code), "{command:?}\n{text}");
+    text
+}
+
+#[track_caller]
+fn failure_of(subject: &str, variables: &[(&str, &str)]) -> String {
+    let mut test = Command::new(env::current_exe().unwrap());
+    test.args(["--ignored", "--exact", &format!("reports::subjects::{subject}")]).envs(variables.iter().copied());
+    output(&mut test, 101)
+}
+
+#[track_caller]
+fn dst(line: &str, code: i32) -> String {
+    let mut dst = Command::new(env::var_os("DST").unwrap_or("dst".into()));
+    output(dst.args(line.split(' ')).current_dir("../.."), code)
+}
+
+/// The arguments of the replay line in a report.
+fn run_of(report: &str) -> &str {
+    report.split_once(" replay ").expect(report).1.lines().next().unwrap()
+}
+
+#[track_caller]
+fn assert_has(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "expected `{part}` in:\n{text}");
+    }
+}
+
+#[test]
+fn a_failure_has_the_assertion_the_output_of_the_nodes_and_a_line_that_replays() {
+    let report = failure_of("asserts", &[("DST_SEED", "7"), ("DST_SEEDS", "2")]);
+    assert_has(&report, &["as planned", "the last output of a:\n  got count", "2 of 2 seeds", "seed 7"]);
+    let run = run_of(&report);
+    let log = dst(&format!("replay {run} --node a --kind log"), 1);
+    assert_has(&log, &[&format!("digest {}", run.split_once('@').unwrap().1)]);
+    assert_has(&dst(&format!("replay {run} --node b"), 2), &["there is no node `b`"]);
+
+    let time = log.lines().find(|line| line.contains("stdout: got")).unwrap().split_whitespace().next().unwrap();
+    assert_has(&dst(&format!("replay {run} --break-at {time} --node a"), 1), &["stacks of a", "serve"]);
+    assert_has(&dst(&format!("replay {run} --break-at {time} --node a -- uname -sn"), 1), &["Linux a\n"]);
+    assert_has(&dst(&format!("explain {run} --text"), 0), &["as planned"]);
+}
+
+#[test]
+fn a_misuse_is_an_error_at_its_line() {
+    for (subject, error) in [
+        ("boots_twice", "expected `a` to be down"),
+        ("kills_twice", "a was down"),
+        ("repeats_a_name", "already exists"),
+        ("loses_too_much", "loss"),
+    ] {
+        let report = failure_of(subject, &[]);
+        assert_has(&report, &[error]);
+        assert!(!report.contains("cluster/src/"), "{report}");
+    }
+}
+
+#[test]
+fn what_has_not_held_or_not_happened_is_no_pass() {
+    for (subject, error) in [
+        ("has_a_panic", "as asked"),
+        ("breaks_an_invariant", "fails for u64 3 of a: too large"),
+        ("has_no_event", "was never evaluated"),
+        ("misses_its_trigger", "has not happened"),
+        ("waits_in_vain", "have emitted 0 of `u64`"),
+        ("has_no_success", "has succeeded"),
+    ] {
+        assert_has(&failure_of(subject, &[]), &[error]);
+    }
+}
+
+#[test]
+fn the_faults_of_a_swarm_are_frozen_shrunk_and_explained() {
+    let report = failure_of("loses_a_write", &[("DST_SEEDS", "40")]);
+    assert_has(&report, &["not linearizable"]);
+    let run = run_of(&report);
+    let file = concat!(env!("CARGO_TARGET_TMPDIR"), "/loses_a_write.toml");
+    let whole = dst(&format!("replay {run} --keep {file} --freeze --force"), 1);
+    assert!(!dst(&format!("replay {file}"), 1).contains("NOT THE SAME RUN"));
+
+    dst(&format!("shrink {run} --shrink-runs 60 --force -o {file}"), 0);
+    let faults = |replay: &str| replay.matches("s swarm-").count();
+    let left = faults(&dst(&format!("replay {file}"), 1));
+    assert!(0 < left && left < faults(&whole), "{left}\n{whole}");
+    assert_has(&dst(&format!("explain {file} --text"), 0), &["fault: "]);
+}
+
+#[test]
+fn a_missing_or_incompatible_dst_is_named_with_its_remedy() {
+    assert_has(&failure_of("asserts", &[("DST", "/no/such/dst")]), &["does not start", "cargo install"]);
+    // Like an older `dst`, this command does not know the flag.
+    assert_has(&failure_of("asserts", &[("DST", "ls")]), &["another version", "cargo install"]);
+    assert_has(&dst("test --cluster-test 0:{}", 2), &["--cluster-test", "the test has version 0"]);
+    assert_has(&failure_of("asserts", &[("DST_SEED", "x")]), &["DST_SEED is `x`"]);
+}

@@ -1,0 +1,63 @@
+//! A server that performs one command for each connection, and its client.
+
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream, ToSocketAddrs};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, SystemTime};
+
+use seedbed_test::{Cluster, Node};
+
+pub(crate) const SECOND: Duration = Duration::from_secs(1);
+
+pub(crate) fn three(cluster: &Cluster) -> [Node; 3] {
+    ["a", "b", "c"].map(|name| cluster.node(name, serve))
+}
+
+pub(crate) fn serve() -> io::Result<()> {
+    for stream in TcpListener::bind("0.0.0.0:7000")?.incoming().flatten() {
+        std::thread::spawn(move || -> io::Result<()> {
+            let mut line = String::new();
+            BufReader::new(&stream).read_line(&mut line)?;
+            println!("got {}", line.trim());
+            let reply = perform(line.trim()).map_or_else(|error| format!("{error}\n"), |it| format!("OK {it}\n"));
+            (&stream).write_all(reply.as_bytes())
+        });
+    }
+    Ok(())
+}
+
+fn perform(line: &str) -> io::Result<String> {
+    static COUNT: AtomicU64 = AtomicU64::new(1);
+    let (command, argument) = line.split_once(' ').unwrap_or((line, ""));
+    match command {
+        "count" => return Ok(COUNT.fetch_add(1, Ordering::Relaxed).to_string()),
+        "read" => return fs::read_to_string("value"),
+        "relay" => return call(argument, "count", SECOND),
+        "time" => return Ok(SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs().to_string()),
+        "write" => fs::write("value", argument)?,
+        "sync" => ["value", "."].iter().try_for_each(|path| File::open(path)?.sync_all())?,
+        "emit" => seedbed_test::emit(argument.parse::<u64>().unwrap()),
+        "panic" => panic!("as asked"),
+        _ => return Err(io::Error::other("no such command")),
+    }
+    Ok(String::new())
+}
+
+fn call(host: &str, command: &str, timeout: Duration) -> io::Result<String> {
+    let address = (host, 7000).to_socket_addrs()?.find(|address| address.is_ipv4()).unwrap();
+    let mut stream = TcpStream::connect_timeout(&address, timeout)?;
+    stream.set_read_timeout(Some(timeout))?;
+    stream.write_all(format!("{command}\n").as_bytes())?;
+    let mut reply = String::new();
+    BufReader::new(stream).read_line(&mut reply)?;
+    reply.strip_prefix("OK ").map(|value| value.trim().to_owned()).ok_or_else(|| io::Error::other(reply.clone()))
+}
+
+pub(crate) fn ask(node: Node, command: &str) -> io::Result<String> {
+    call(node.name(), command, 3 * SECOND)
+}
+
+pub(crate) fn reaches(from: Node, to: Node) -> bool {
+    ask(from, &format!("relay {to}")).is_ok()
+}

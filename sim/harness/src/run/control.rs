@@ -1,0 +1,148 @@
+//! Lets a workload add nodes and faults to its run, which is what a cluster test does.
+//!
+//! A task cannot do that in its own poll. It leaves a request, which the run carries out between two steps. Faults are
+//! requested as scenarios, so they are drawn, validated and injected like all others.
+
+use std::cell::RefCell;
+use std::ops::Range;
+
+use seedbed_core::api::sync::oneshot;
+use seedbed_core::base::seed::{Purpose, Seed};
+use seedbed_core::base::{Diagnostic, NodeId};
+use seedbed_core::world::{self, Crash, Passthrough, RoleMain};
+
+use super::injector::Origin;
+use super::prepare::Prepared;
+use crate::scenario::{self, FaultRule, Scenario, ScenarioError};
+use crate::system::{DynSystem, NodeSpec};
+
+type Request = Box<dyn FnOnce(&Control<'_>)>;
+
+thread_local! {
+    // Each run has a thread of its own.
+    static REQUESTS: RefCell<Vec<Request>> = const { RefCell::new(Vec::new()) };
+}
+
+/// A run between two steps.
+pub struct Control<'a>(&'a Prepared<'a>);
+
+/// The rules of one call of [`Control::inject`].
+#[derive(Clone)]
+pub struct Rules(Range<usize>);
+
+/// Who has chosen the faults of a request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Choice {
+    /// The workload. The budget does not apply, and shrinking keeps them.
+    Workload,
+    /// The seed, with the n-th such request.
+    Seed(u64),
+}
+
+/// Does some work after the current poll, and returns its result.
+pub async fn between_steps<T: 'static>(work: impl FnOnce(&Control<'_>) -> T + 'static) -> T {
+    let (sender, result) = oneshot::channel();
+    REQUESTS.with_borrow_mut(|requests| requests.push(Box::new(|control| _ = sender.send(work(control)))));
+    world::with(|world| world.kernel.halted = true);
+    result.await.expect("a request is dropped only when no task is polled any more")
+}
+
+/// The ports of a node on which a TCP socket listens, or to which a UDP socket is bound.
+pub fn open_ports(node: NodeId) -> Vec<u16> {
+    world::with(|world| world.open_ports(node))
+}
+
+/// The incarnation of a node, if it is up.
+pub fn incarnation(node: NodeId) -> Option<u32> {
+    world::with(|world| world.kernel.is_up(node).then(|| world.kernel.incarnation(node)))
+}
+
+pub(super) fn has_requests() -> bool {
+    REQUESTS.with_borrow(|requests| !requests.is_empty())
+}
+
+impl Prepared<'_> {
+    /// Carries out the pending requests, or drops them if the run has failed.
+    pub(super) fn serve_requests(&self) {
+        for request in REQUESTS.take() {
+            if !world::has_failed() {
+                request(&Control(self));
+            }
+        }
+    }
+}
+
+impl Control<'_> {
+    /// Adds a node without code, in the group of its role.
+    pub fn add_node(&self, name: &str, role: &str) -> NodeId {
+        let mut nodes = self.0.injector.nodes();
+        nodes.push(NodeSpec { name: name.to_owned(), role: role.to_owned(), group: role.to_owned() });
+        self.0.injector.set_nodes(nodes, self.0.run.plan.run.zones);
+        world::with(|world| world.add_node(name, role, role))
+    }
+
+    /// Kills what runs on a node, and boots it with this code.
+    pub fn start(&self, node: NodeId, main: RoleMain) {
+        world::set_main(node, main);
+        world::crash(&[node], Crash::Process);
+        self.boot(node);
+    }
+
+    /// Boots a node, even if a fault holds it down. Returns false if it is running.
+    pub fn boot(&self, node: NodeId) -> bool {
+        self.0.injector.boot(node)
+    }
+
+    /// Lets a node restart after an exit or a panic, which would otherwise fail the run.
+    pub fn supervise(&self, node: NodeId) {
+        world::with(|world| world.node(node).is_supervised = true);
+    }
+
+    /// Starts the faults of a scenario, whose times count from now. `system` has the roles and the events that the
+    /// scenario may name. `number` selects the draws.
+    ///
+    /// # Errors
+    ///
+    /// If the scenario is invalid, or has a trigger at a function.
+    pub fn inject(
+        &self,
+        system: &dyn DynSystem,
+        text: &str,
+        number: usize,
+        choice: Choice,
+    ) -> Result<Rules, ScenarioError> {
+        let Prepared { run, injector, .. } = self.0;
+        let seed = Seed(run.seed).key(Purpose::Nemesis, "request").draw(0, number as u64).0;
+
+        // Runs are usually planned outside of the simulator.
+        let passthrough = Passthrough::begin();
+        let scenario = Scenario::parse("request", text)?;
+        let description = system.description();
+        let mut plan = scenario.plan_for(system, &description, seed)?;
+        scenario::check(&scenario, &plan, &description, &injector.nodes())?;
+        // Breakpoints are set when a program is loaded. A swarm does without them.
+        let needs_breakpoint = |rule: &FaultRule| rule.triggers().any(|(_, when, _)| when.function.is_some());
+        if scenario.plan(seed)?.faults.iter().any(needs_breakpoint) {
+            let problem = Diagnostic::error("a cluster test cannot wait for a `function`");
+            return Err(scenario.error(vec![problem.help("wait for an event or a system call")]));
+        }
+        plan.faults.retain(|rule| !needs_breakpoint(rule));
+        drop(passthrough);
+
+        let origin = match choice {
+            Choice::Workload => Origin::Call,
+            Choice::Seed(number) => Origin::Draws(number),
+        };
+        Ok(Rules(injector.add_rules(&plan, Seed(seed), origin)))
+    }
+
+    /// If none of these rules has fired, says why.
+    pub fn why_not_fired(&self, rules: &Rules) -> Option<String> {
+        self.0.injector.why_not_fired(rules.0.clone())
+    }
+
+    /// Ends these rules, and undoes their faults.
+    pub fn heal(&self, rules: &Rules) {
+        self.0.injector.heal_rules(rules.0.clone());
+    }
+}

@@ -1,0 +1,132 @@
+//! The nodes and the rules that a cluster test adds while it runs.
+
+use std::ops::Range;
+use std::rc::Rc;
+
+use seedbed_core::base::NodeId;
+use seedbed_core::base::seed::Seed;
+use seedbed_core::fault::SystemHooks;
+use seedbed_core::world::{self, Crash};
+
+use super::agenda::State;
+use super::log::summarize;
+use super::{Injector, Origin, Rule, watch_of};
+use crate::scenario::Plan;
+use crate::scenario::roster::Roster;
+use crate::system::NodeSpec;
+
+impl Injector {
+    /// All nodes so far.
+    pub(crate) fn nodes(&self) -> Vec<NodeSpec> {
+        self.roster.borrow().nodes.clone()
+    }
+
+    pub(crate) fn set_nodes(&self, nodes: Vec<NodeSpec>, zones: u16) {
+        self.roster.replace(Roster::new(nodes, zones));
+    }
+
+    /// Starts the rules of a plan, as if its main phase began now and never ended. Returns their indices.
+    pub(crate) fn add_rules(self: &Rc<Self>, plan: &Plan, seed: Seed, origin: Origin) -> Range<usize> {
+        if origin != Origin::Call {
+            self.max_down.replace(plan.run.max_down.clone());
+            self.set_nodes(self.nodes(), plan.run.zones);
+        }
+
+        let mut state = self.state.borrow_mut();
+        state.in_main = true;
+        state.main_ends = u64::MAX;
+        let first = state.rules.len();
+        for mut rule in Rule::all(&plan.faults, seed) {
+            rule.origin = origin;
+            rule.involved.rule += first;
+            state.rules.push(rule);
+        }
+        let added = first..state.rules.len();
+        world::watch(watch_of(state.rules.iter().map(|rule| &rule.rule)));
+        drop(state);
+
+        self.begin_rules(first);
+        self.run_due(world::now());
+        added
+    }
+
+    /// If none of these rules has fired, says why the first has not.
+    pub(crate) fn why_not_fired(&self, rules: Range<usize>) -> Option<String> {
+        let state = self.state.borrow();
+        let rules = &state.rules[rules];
+        rules.first().filter(|_| rules.iter().all(|rule| rule.fired == 0)).map(summarize)
+    }
+
+    /// Keeps these rules from firing again, and undoes their faults.
+    pub(crate) fn heal_rules(&self, rules: Range<usize>) {
+        let mut state = self.state.borrow_mut();
+        for rule in &mut state.rules[rules.clone()] {
+            rule.rule.times = Some(0);
+        }
+        state.firings.retain(|_, firing| !rules.contains(&firing.of.rule));
+        state.prune_endings();
+        let active = state.active.iter().filter(|(_, active)| rules.contains(&active.of.rule));
+        let ids = Vec::from_iter(active.map(|(id, _)| *id));
+        drop(state);
+        for id in ids {
+            self.undo_now(id);
+        }
+    }
+
+    /// Releases a node from the faults that hold it down, and boots it. Returns false if it is running.
+    pub(crate) fn boot(&self, node: NodeId) -> bool {
+        if !self.is_held_down(node) && world::with(|world| world.kernel.is_up(node)) {
+            return false;
+        }
+        // After `terminate`, its processes may still be shutting down.
+        world::crash(&[node], Crash::Process);
+
+        let mut ended = Vec::new();
+        for (id, active) in self.state.borrow_mut().active.iter_mut() {
+            if active.fault.takes_down() == [node] {
+                ended.push(*id);
+            } else if active.fault.takes_down().contains(&node) {
+                active.fault = active.fault.clone().map(|nodes| nodes.into_iter().filter(|it| *it != node).collect());
+            }
+        }
+        for id in ended {
+            self.undo_now(id);
+        }
+        world::boot(node);
+        true
+    }
+
+    /// Ends an active fault ahead of its plan.
+    fn undo_now(&self, id: u32) {
+        let now = world::now();
+        {
+            let state = &mut *self.state.borrow_mut();
+            let active = state.active.get_mut(&id).expect("the fault is active");
+            active.ends = Some(now);
+            let injected = &mut state.injected[active.injected];
+            injected.lasts = Some(now - injected.at_ns);
+        }
+        self.undo(id);
+    }
+
+    /// The value of `firings` with which the run is repeated, if it has had a swarm or a file.
+    pub(crate) fn drawn_firings(&self) -> Option<Vec<String>> {
+        let state = self.state.borrow();
+        let has_draws = state.rules.iter().any(|rule| matches!(rule.origin, Origin::Draws(_)));
+        has_draws.then(|| state.drawn_firings.clone())
+    }
+}
+
+impl State {
+    /// Returns whether `firings` admits the i-th firing of a rule, and notes it if so.
+    pub(super) fn admit_firing(&mut self, index: usize, i: u64) -> bool {
+        let rule = &self.rules[index];
+        let Origin::Draws(number) = rule.origin else { return true };
+        let name = format!("{number}/{}/{i}", rule.name);
+        let is_admitted = self.listed_firings.as_ref().is_none_or(|listed| listed.contains(&name));
+        if is_admitted {
+            self.drawn_firings.push(name);
+        }
+        is_admitted
+    }
+}

@@ -1,0 +1,79 @@
+//! `--cluster-test`, with which the crate `seedbed-test` hands one test over from `cargo test` or nextest.
+
+use std::env;
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+use serde::Deserialize;
+use toolchains::build::TestTarget;
+use toolchains::test::{CLUSTER_PROTOCOL, protocol_mismatch};
+
+use super::plan::{DEFAULT_TIME_LIMIT, Plan, Stop};
+use crate::base::exit::BadInput;
+use crate::report::test::NestedStyle;
+use crate::sweep::test::cargo::{Cargo, Ignored};
+
+/// A test, and how its executable was built.
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct ClusterTest {
+    executable: PathBuf,
+    package: String,
+    /// `lib`, `bin` or `test`.
+    kind: String,
+    crate_name: String,
+    features: String,
+    name: String,
+}
+
+impl ClusterTest {
+    /// Parses `VERSION:JSON`.
+    pub(super) fn parse(text: &str) -> Result<ClusterTest, String> {
+        let (version, json) = text.split_once(':').ok_or("expected VERSION:JSON")?;
+        match version.parse().map_err(|_| "expected a version")? {
+            CLUSTER_PROTOCOL => serde_json::from_str(json).map_err(|error| error.to_string()),
+            other => Err(protocol_mismatch(other)),
+        }
+    }
+
+    /// Also moves to the root of the workspace, where the user will enter the printed commands.
+    pub(super) fn plan(&self) -> Result<Plan> {
+        let target = TestTarget::of_parent(&self.executable, &self.package, &self.kind, &self.crate_name);
+        let target =
+            target.map_err(|error| BadInput::error(error.to_string(), "run the test where its sources are"))?;
+        env::set_current_dir(&target.workspace)?;
+        let cargo = Cargo {
+            flags: self.flags(&target),
+            filters: vec![self.name.clone()],
+            skipped: Vec::new(),
+            is_exact: true,
+            ignored: Ignored::Included,
+            built: Some(target),
+        };
+        Ok(Plan {
+            framework: Box::new(cargo),
+            style: Box::new(NestedStyle),
+            time_limit: DEFAULT_TIME_LIMIT,
+            only_lists: false,
+            shows_output: false,
+            stop: Stop::AfterTest,
+            omits_doctests: false,
+            help_if_none: "a run does not count if none of its recorded reads, or none of its writes, has succeeded",
+        })
+    }
+
+    /// The flags with which `cargo test` builds the executable again.
+    fn flags(&self, target: &TestTarget) -> Vec<String> {
+        let name = target.name.rsplit('/').next().unwrap_or_default();
+        let selection = if self.kind == "lib" { "--lib".to_owned() } else { format!("--{}={name}", self.kind) };
+        let mut flags = vec![format!("--package={}", self.package), selection, "--no-default-features".to_owned()];
+        if !self.features.is_empty() {
+            flags.push(format!("--features={}", self.features));
+        }
+        // The executable is `PROFILE/deps/NAME`.
+        let directory = self.executable.parent().filter(|it| it.ends_with("deps")).and_then(Path::parent);
+        if let Some(profile) = directory.and_then(Path::file_name).filter(|name| *name != "debug") {
+            flags.push(format!("--profile={}", profile.display()));
+        }
+        flags
+    }
+}

@@ -1,0 +1,30 @@
+//! The output for one cluster test, which `cargo test` shows within its own.
+
+use super::{Results, Style, describe_bugs};
+use crate::sweep::test::suite::Suite;
+use crate::sweep::test::trial::{TestStatus, Tried};
+
+/// Only the reason for which the test has not passed.
+pub(crate) struct NestedStyle;
+
+impl Style for NestedStyle {
+    fn list(&self, _: &Suite) -> String {
+        String::new()
+    }
+
+    fn header(&self, _: &Suite) -> String {
+        String::new()
+    }
+
+    fn line(&self, test: &Tried) -> String {
+        match &test.status {
+            TestStatus::Failed { bugs, .. } => describe_bugs(test, bugs),
+            TestStatus::Unknown(why) => format!("the test has no verdict: {why}\n"),
+            TestStatus::Passed | TestStatus::Ignored | TestStatus::NoHarness => String::new(),
+        }
+    }
+
+    fn summary(&self, _: &Results) -> String {
+        String::new()
+    }
+}

@@ -1,0 +1,100 @@
+//! The requests of the crate `seedbed-test`, which are lines of JSON on `/dev/seedbed`.
+//!
+//! The reply to a [`Call`] is `{"Ok": VALUE}`, or `{"Err": TEXT}` for a mistake of the test. A [`Notice`] has none. Any
+//! incompatible change must raise [`VERSION`](toolchains::test::CLUSTER_PROTOCOL) in both crates.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::programs::CheckSettings;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Request {
+    Call(Call),
+    Notice(Notice),
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Call {
+    /// The first request of a test.
+    Hello {
+        version: u32,
+    },
+    AddNode {
+        name: String,
+        code: Code,
+    },
+    /// Restarts a node with other code.
+    Reconfigure {
+        name: String,
+        code: Code,
+    },
+    Boot(String),
+    Supervise(String),
+    IsUp(String),
+    AwaitPort {
+        name: String,
+        port: u16,
+    },
+    /// Returns the number by which the next two requests name these faults.
+    Inject(Faults),
+    Heal(usize),
+    /// Returns the reason as text, or `null` if one of the faults has fired.
+    WhyNotFired(usize),
+    /// Returns the [`Emitted`] events from an index on. With `wait`, there is at least one.
+    Events {
+        from: usize,
+        wait: bool,
+    },
+    /// Chooses the model against which the operations are checked.
+    CheckHistory(CheckSettings),
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Notice {
+    Event {
+        name: String,
+        value: Value,
+    },
+    /// An invocation or a completion, in Jepsen's format.
+    Operation(Value),
+    /// The invariant that was declared at this source line has been violated.
+    Violation {
+        place: String,
+        message: String,
+    },
+}
+
+/// What a node runs at each boot.
+#[derive(Deserialize)]
+pub(super) struct Code {
+    /// A command. By default it is the executable of the test.
+    pub command: Option<String>,
+    pub args: Vec<String>,
+    pub env: BTreeMap<String, String>,
+    pub directory: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Faults {
+    /// Entries of `[[fault]]`.
+    Rules(Vec<toml::Value>),
+    /// The keys of `[swarm]`.
+    Swarm(toml::Table),
+    /// The text of a scenario file.
+    File(String),
+}
+
+#[derive(Serialize)]
+pub(super) struct Emitted {
+    pub node: String,
+    /// The name of its type.
+    pub name: String,
+    pub value: Value,
+}
