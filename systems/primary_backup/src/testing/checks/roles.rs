@@ -87,6 +87,8 @@ impl Protect for LastCopy {
             if this.service == Some(moment.node) {
                 // The proposed view was not durable.
                 this.proposed = None;
+                // The next incarnation knows none of these times, and its clock may start again at zero.
+                this.alive_ns.clear();
             }
         });
     }
