@@ -67,6 +67,35 @@ impl Cluster {
         add_node(name, node::code_with(self.test, &argument, main))
     }
 
+    /// Adds several nodes, each with its name and its argument, and boots them at the same moment. Use this for servers
+    /// that resolve the names of their peers when they start.
+    ///
+    /// ```
+    /// # async fn serve(id: u64) {}
+    /// # fn test(cluster: seedbed_test::Cluster) {
+    /// let nodes = cluster.nodes((0..3).map(|id| (format!("n{id}"), id)), serve);
+    /// # }
+    /// ```
+    #[track_caller]
+    pub fn nodes<A, R, Kind>(
+        &self,
+        nodes: impl IntoIterator<Item = (impl AsRef<str>, A)>,
+        main: fn(A) -> R,
+    ) -> Vec<Node>
+    where
+        A: Serialize + DeserializeOwned,
+        R: Outcome<Kind>,
+    {
+        let mut added = Vec::new();
+        let mut requests = Vec::new();
+        for (name, argument) in nodes {
+            added.push(Node::named(name.as_ref()));
+            requests.push(json!([name.as_ref(), node::code_with(self.test, &argument, main)]));
+        }
+        call(json!({ "add_nodes": requests }));
+        added
+    }
+
     /// Adds a node that runs a command at each boot, with the arguments, the added variables and the directory of
     /// `command`. The program must be below `/usr` or in the workspace, and must stay in the foreground.
     #[track_caller]
@@ -158,6 +187,6 @@ impl Cluster {
 
 #[track_caller]
 fn add_node(name: &str, code: Value) -> Node {
-    call(json!({ "add_node": { "name": name, "code": code } }));
+    call(json!({ "add_nodes": [[name, code]] }));
     Node::named(name)
 }

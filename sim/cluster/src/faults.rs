@@ -68,22 +68,32 @@ pub(crate) fn finish() {
 #[must_use = "it injects nothing until a fault is named"]
 pub struct Injector {
     trigger: Option<Trigger>,
+    delay: Option<Duration>,
     duration: Option<Duration>,
 }
 
 impl Injector {
     pub(crate) fn new() -> Injector {
-        Injector { trigger: None, duration: None }
+        Injector { trigger: None, delay: None, duration: None }
     }
 
     /// Returns an injector whose faults wait for a trigger. The test fails at its end if that has never fired.
     pub fn when(&self, trigger: Trigger) -> Injector {
-        Injector { trigger: Some(trigger), duration: self.duration }
+        Injector { trigger: Some(trigger), ..*self }
     }
 
     /// Returns an injector whose faults heal by themselves after this much virtual time.
     pub fn lasting(&self, duration: Duration) -> Injector {
-        Injector { trigger: self.trigger.clone(), duration: Some(duration) }
+        Injector { duration: Some(duration), ..self.clone() }
+    }
+
+    /// Returns an injector whose faults begin this much virtual time after their trigger, or else after the call.
+    pub fn delayed(&self, delay: Duration) -> Injector {
+        Injector { delay: Some(delay), ..self.clone() }
+    }
+
+    fn acts_at_once(&self) -> bool {
+        self.trigger.is_none() && self.delay.is_none()
     }
 
     /// Loses all packets between two sets of nodes. Any other node still reaches both.
@@ -289,7 +299,7 @@ impl Injector {
     #[track_caller]
     fn inject(&self, action: Value) -> Fault {
         let fault = self.request(&[action]);
-        if self.trigger.is_none()
+        if self.acts_at_once()
             && let Some(why) = fault.why_not_fired()
         {
             panic!("the fault cannot be injected: {why}");
@@ -305,9 +315,13 @@ impl Injector {
             // Reports show this name.
             let suffix = if rules.is_empty() { "" } else { "-back" };
             let mut rule = json!({ "name": format!("line-{}{suffix}", place.line()), "do": action });
-            match &self.trigger {
-                Some(trigger) => rule["when"] = trigger.0.clone(),
-                None => rule["at"] = time(Duration::ZERO),
+            match (&self.trigger, self.delay) {
+                (Some(trigger), None) => rule["when"] = trigger.0.clone(),
+                (Some(trigger), Some(delay)) => {
+                    rule["when"] = trigger.0.clone();
+                    rule["delay"] = time(delay);
+                }
+                (None, delay) => rule["at"] = time(delay.unwrap_or_default()),
             }
             if let Some(duration) = self.duration {
                 rule["for"] = time(duration);
@@ -316,7 +330,7 @@ impl Injector {
         }
 
         let fault = Fault::inject(json!({ "rules": rules }));
-        if self.trigger.is_some() {
+        if !self.acts_at_once() {
             AIMED.lock().unwrap_or_else(PoisonError::into_inner).push((fault, place));
         }
         fault

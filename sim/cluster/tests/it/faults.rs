@@ -149,3 +149,13 @@ fn nothing_is_left_of_a_swarm_that_is_healed(cluster: Cluster) {
     sleep(60 * SECOND);
     assert!(reaches(a, b) && reaches(b, c) && reaches(c, a));
 }
+
+#[cluster]
+fn a_delayed_fault_begins_later(cluster: Cluster) {
+    let [a, b, _] = three(&cluster);
+    cluster.delayed(SECOND).kill(a);
+    cluster.when(Trigger::event::<u64>()).delayed(SECOND).kill(b);
+    assert!(ask(a, "emit 1").is_ok() && cluster.is_up(b));
+    sleep(2 * SECOND);
+    assert!(!cluster.is_up(a) && !cluster.is_up(b));
+}

@@ -77,3 +77,12 @@ fn an_unknown_write_may_take_effect_and_a_failed_one_does_not(_: Cluster) {
     history.write("k", 5).end(Err::<(), _>("timed out"));
     history.read("k").ok(5);
 }
+
+#[cluster(seeds = 5)]
+fn nodes_that_are_added_together_can_resolve_each_other_at_once(cluster: Cluster) {
+    let nodes = cluster.nodes([("a", "b:1".to_owned()), ("b", "a:1".to_owned())], |peer| {
+        std::net::ToSocketAddrs::to_socket_addrs(&peer)?;
+        serve()
+    });
+    assert!(nodes.into_iter().all(|node| ask(node, "count").is_ok()));
+}

@@ -174,7 +174,9 @@ impl World {
     pub fn open_ports(&self, node: NodeId) -> Vec<u16> {
         let node = &self.nodes[node.index()];
         let tcp = node.net_stack.tcp.iter().flat_map(|tcp| tcp.stack.listening_ports());
-        tcp.chain(node.sockets.udp.iter().map(|(_, udp)| udp.local.port())).collect()
+        // A connected socket is a client's, such as that of the resolver.
+        let udp = node.sockets.udp.iter().filter(|(_, udp)| udp.peer.is_none());
+        tcp.chain(udp.map(|(_, udp)| udp.local.port())).collect()
     }
 
     /// Lets each end receive a reset now, as from a firewall between them. The data in flight then finds no socket.

@@ -39,7 +39,6 @@ use toolchains::test::suite::ORACLE;
 
 use crate::image::Image;
 use base::template::CLIENT;
-use clients::history::Printed;
 use clients::{checks, connect, custom, mixed, program, read_all, restart, suite, trial};
 use config::events::{Event, READY, event_name};
 use config::folds::{Candidates, Invariant, Metrics, Selector};

@@ -97,8 +97,8 @@ impl TestCluster {
     async fn answer(self: &Rc<Self>, call: Call) -> Result<Value, String> {
         Ok(match call {
             Call::Hello { version } => json!(self.begin(version)?),
-            Call::AddNode { name, code } => json!(self.add_node(name, code).await?),
-            Call::Reconfigure { name, code } => json!(self.start(self.server(&name)?, code).await),
+            Call::AddNodes(nodes) => json!(self.add_nodes(nodes).await?),
+            Call::Reconfigure { name, code } => json!(self.start(vec![(self.server(&name)?, code)]).await),
             Call::Boot(name) => json!(self.boot(&name).await?),
             Call::Supervise(name) => {
                 let node = self.server(&name)?.id;

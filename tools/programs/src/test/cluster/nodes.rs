@@ -75,7 +75,17 @@ impl TestCluster {
         found.ok_or(format!("expected a node that the test has added, found `{name}`"))
     }
 
-    pub(super) async fn add_node(self: &Rc<Self>, name: String, code: Code) -> Result<(), String> {
+    /// All names resolve before the first of these nodes boots.
+    pub(super) async fn add_nodes(self: &Rc<Self>, nodes: Vec<(String, Code)>) -> Result<(), String> {
+        let mut added = Vec::new();
+        for (name, code) in nodes {
+            added.push((self.add_node(name).await?, code));
+        }
+        self.start(added).await;
+        Ok(())
+    }
+
+    async fn add_node(self: &Rc<Self>, name: String) -> Result<Rc<Server>, String> {
         let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
         if !name.starts_with(|c: char| c.is_ascii_lowercase()) || !name.chars().all(is_allowed) || name.len() > 63 {
             return Err(format!("expected a host name of lowercase letters, digits and hyphens, found `{name}`"));
@@ -93,21 +103,28 @@ impl TestCluster {
             cluster.servers.borrow_mut().push(server.clone());
             Ok(server)
         });
-        self.start(server.await?, code).await;
-        Ok(())
+        server.await
     }
 
-    /// Boots a node with this code, now and after each fault.
-    pub(super) async fn start(self: &Rc<Self>, server: Rc<Server>, code: Code) {
-        let node = server.id;
-        let program = self.program(code);
+    /// Boots nodes with their code, now and after each fault.
+    pub(super) async fn start(self: &Rc<Self>, nodes: Vec<(Rc<Server>, Code)>) {
         let cluster = self.clone();
-        let main = move || {
-            cluster.clone().serve();
-            let server = server.clone();
-            program.clone().serve_watched(move |line, _| server.keep_line(line))
-        };
-        self.change(move |control| control.start(node, Rc::new(move || Box::pin(main())))).await;
+        self.change(move |control| {
+            for (server, code) in nodes {
+                let program = cluster.program(code);
+                let cluster = cluster.clone();
+                control.start(
+                    server.id,
+                    Rc::new(move || Box::pin(cluster.clone().run_node(server.clone(), program.clone()))),
+                );
+            }
+        })
+        .await;
+    }
+
+    async fn run_node(self: Rc<Self>, server: Rc<Server>, program: Program) {
+        self.serve();
+        program.serve_watched(move |line, _| server.keep_line(line)).await
     }
 
     fn program(&self, Code { command, args, env, directory }: Code) -> Program {

@@ -24,10 +24,7 @@ pub(super) enum Call {
     Hello {
         version: u32,
     },
-    AddNode {
-        name: String,
-        code: Code,
-    },
+    AddNodes(Vec<(String, Code)>),
     /// Restarts a node with other code.
     Reconfigure {
         name: String,
