@@ -33,7 +33,7 @@ impl Runner {
         match self {
             Runner::Cargo => Box::new(Libtest::default()),
             Runner::Go => Box::new(GoTesting::new(tests)),
-            Runner::Command => Box::new(ExitCode),
+            Runner::Command => Box::new(ExitCode::default()),
         }
     }
 }
@@ -84,13 +84,26 @@ pub trait Judge {
     fn verdict(&self, ending: Ending) -> Verdict;
 }
 
-struct ExitCode;
+/// The judge for any command.
+#[derive(Default)]
+struct ExitCode {
+    /// Whether the last line is a summary of pytest such as `2 skipped in 0.01s`, after which it exits with 0.
+    has_only_skipped: bool,
+}
 
 impl Judge for ExitCode {
-    fn read(&mut self, _: &str) {}
+    fn read(&mut self, line: &str) {
+        // pytest lists the passed tests before the skipped ones.
+        let (count, rest) = line.trim_matches(['=', ' ']).split_once(' ').unwrap_or_default();
+        self.has_only_skipped = count.parse::<u32>().is_ok() && rest.starts_with("skipped") && rest.contains(" in ");
+    }
 
     fn verdict(&self, Ending { code, .. }: Ending) -> Verdict {
-        if code == 0 { Verdict::Passed } else { Verdict::exited(code) }
+        match code {
+            0 if self.has_only_skipped => Verdict::Skipped("all tests were skipped"),
+            0 => Verdict::Passed,
+            _ => Verdict::exited(code),
+        }
     }
 }
 
@@ -235,6 +248,12 @@ mod tests {
         assert!(is_skipped("=== RUN   TestA|--- SKIP: TestA (0.00s)|    --- PASS: TestA/b (0.00s)|PASS"));
         assert!(is_skipped("=== RUN   TestA|--- PASS: TestA (0.00s)|testing: warning: no tests to run|PASS"));
         assert!(is_skipped("no database"));
+    }
+
+    #[test]
+    fn a_command_that_has_skipped_all_its_tests_does_not_pass() {
+        assert!(matches!(verdict(Runner::Command, "s|=== 1 skipped in 0.01s ===", 0), Verdict::Skipped(_)));
+        assert_eq!(verdict(Runner::Command, ".s|1 passed, 1 skipped in 0.01s", 0), Verdict::Passed);
     }
 
     #[test]

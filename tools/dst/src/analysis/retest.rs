@@ -64,6 +64,26 @@ pub(crate) fn unpinned<'a>(loaded: Loaded<'a>, registry: &'a Registry<'_>) -> Re
     Ok(scenarios::load_draft(&draft, registry).map_err(BadScenarios::from)?)
 }
 
+/// Returns the name of a table in which the conditions of a bug have changed, given the old and the new text of its
+/// scenario. The settings of the system may be a part of the fix, and triggers have to follow the code.
+pub(crate) fn changed_conditions(old: &str, new: &str) -> Option<&'static str> {
+    let old = conditions(old)?;
+    let new = conditions(new)?;
+    ["fault", "swarm", "crash_states", "workload", "network", "disk", "run"]
+        .into_iter()
+        .find(|name| old.get(*name) != new.get(*name))
+}
+
+fn conditions(scenario: &str) -> Option<toml::Table> {
+    let mut tables: toml::Table = scenario.parse().ok()?;
+    let faults = tables.get_mut("fault").and_then(toml::Value::as_array_mut);
+    for fault in faults.into_iter().flatten().filter_map(toml::Value::as_table_mut) {
+        fault.remove("when");
+        fault.remove("until");
+    }
+    Some(tables)
+}
+
 /// Passes the reports of the seeds from `first` on to `take`, until that breaks or a signal arrives. No two of these
 /// seeds share their setup, so that their runs are independent.
 ///
@@ -160,9 +180,10 @@ impl<'a> Evidence<'a> {
     pub(crate) fn add(&mut self, report: Box<Report>) -> ControlFlow<()> {
         self.runs += 1;
         self.cut_short += u64::from(death::is_cut_short(&report));
-        let own_check = self.bug.failure.as_ref().and_then(|signature| signature.split_once(':')).map(|(_, name)| name);
+        let signature = self.bug.failure.as_deref().unwrap_or_default();
+        let without_kind = signature.split_once(':').map_or(signature, |(_, name)| name);
         for check in &report.obligations {
-            if check.kind == ObligationKind::Check && Some(check.name.as_str()) == own_check {
+            if check.kind == ObligationKind::Check && [signature, without_kind].contains(&check.name.as_str()) {
                 *self.evaluations.get_or_insert(0) += check.effects;
             }
         }

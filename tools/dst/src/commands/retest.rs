@@ -17,7 +17,7 @@ use crate::base::observer::{Observer, OnlyProgress};
 use crate::base::text::count;
 use crate::catalog::registry::Registry;
 use crate::catalog::saved::name::RunName;
-use crate::catalog::{saved, scenarios};
+use crate::catalog::{programs, saved, scenarios};
 use crate::commands::console::Console;
 use crate::commands::flags::{self, CurrentBuild, Parallel, Planted, RunArgs};
 use crate::commands::origin::Origin;
@@ -46,6 +46,9 @@ pub(crate) struct RetestArgs {
     seed: Option<RunName>,
     #[command(flatten)]
     planted: Planted,
+    /// Disable the planted bugs that a saved run lists, which stands for their fix
+    #[arg(long, conflicts_with = "names")]
+    no_planted: bool,
     /// Stop starting new runs after this much real time; the answer is then inconclusive
     #[arg(long = "for", value_name = "DURATION", value_parser = flags::timeout, default_value = "10m")]
     lasts: Duration,
@@ -112,7 +115,8 @@ impl<'a> Retest<'a> {
         let mut before = Rate { failed, runs };
 
         // The scenario in a bundle is a copy, which lacks a fix of its settings or its included files.
-        let own = if self.args.scenario.is_dir() { &searched } else { &self.origin.subject };
+        // A frozen run always has its planted bugs.
+        let own = if self.args.scenario.is_dir() || self.args.no_planted { &searched } else { &self.origin.subject };
         let mut evidence = Evidence::new(&bug, Goal::OneBug);
         _ = evidence.add(Box::new(self.batch.observe(&own.task(), self.origin.seed, &Capture::default(), drop)?));
         if evidence.failing.is_some() {
@@ -121,7 +125,7 @@ impl<'a> Retest<'a> {
 
         let mut independent = before.of_groups(searched.loaded.scenario.draft().seeds_per_setup());
         if independent.failed < ENOUGH_FAILURES && bug.failure.is_some() {
-            let measured = self.measure(&mut bug, ENOUGH_FAILURES - independent.failed)?;
+            let measured = self.measure(&searched, &mut bug, ENOUGH_FAILURES - independent.failed)?;
             before += measured;
             independent += measured;
         }
@@ -153,7 +157,8 @@ impl<'a> Retest<'a> {
         if retest::is_pinned(&loaded) {
             bug.rate = None;
         }
-        Ok(Subject { loaded: retest::unpinned(loaded, self.registry)?, planted: planted.clone() })
+        let planted = if self.args.no_planted { Vec::new() } else { planted.clone() };
+        Ok(Subject { loaded: retest::unpinned(loaded, self.registry)?, planted })
     }
 
     fn load(&self, text: &str) -> Result<scenarios::Loaded<'a>> {
@@ -162,14 +167,15 @@ impl<'a> Retest<'a> {
     }
 
     /// Runs further seeds on the code that had the bug, if that is available, until `wanted` of them have failed.
-    fn measure(&self, bug: &mut Replay, wanted: u64) -> Result<Rate> {
+    fn measure(&self, searched: &Subject<'_>, bug: &mut Replay, wanted: u64) -> Result<Rate> {
         let mut rate = Rate::default();
-        let Some(text) = self.origin.original_text() else { return Ok(rate) };
+        let text = self.origin.original_text().unwrap_or_else(|| searched.loaded.scenario.source().to_owned());
         let today = Executables::provided();
         // The code of a native system is this executable.
         let is_same_native =
             self.origin.stored.as_ref().is_some_and(|run| run.inputs.is_none() && run.build == saved::this_build());
-        if !is_same_native && !self.origin.provide_saved_inputs(self.console)? {
+        let was_planted = bug.planted.iter().any(|name| !searched.planted.contains(name));
+        if !self.origin.provide_saved_inputs(self.console)? && !is_same_native && !was_planted {
             return Ok(rate);
         }
         self.console.say("few failures are known, so the rate of the bug is measured with the saved inputs\n");
@@ -229,7 +235,10 @@ impl<'a> Retest<'a> {
                 let failure = same.or(report.failure.as_ref()).expect("the run has failed");
                 Answer::Fails { seed: report.seed, failure: Box::new(failure.clone()), replay }
             }
-            None => self.why_inconclusive(evidence, needed).map_or(Answer::Fixed, Answer::Inconclusive),
+            None => {
+                let reason = self.why_inconclusive(evidence, needed).or_else(|| self.why_rate_is_outdated(subject));
+                reason.map_or(Answer::Fixed, Answer::Inconclusive)
+            }
         };
         Retested {
             answer,
@@ -241,6 +250,19 @@ impl<'a> Retest<'a> {
             failed_otherwise: evidence.failed_otherwise,
             faults: bug.faults.clone(),
         }
+    }
+
+    /// A milder scenario passes without any fix.
+    fn why_rate_is_outdated(&self, searched: &Subject<'_>) -> Option<String> {
+        // `dst test` generates its scenarios, and adapts them to the code.
+        if searched.loaded.entry.description.name == programs::TEST {
+            return None;
+        }
+        let old = retest::unpinned(self.load(&self.origin.original_text()?).ok()?, self.registry).ok()?;
+        let table = retest::changed_conditions(old.scenario.source(), searched.loaded.scenario.source())?;
+        Some(format!(
+            "no seed failed, but `{table}` is not what it was when the bug was found; restore it in the scenario"
+        ))
     }
 
     fn why_inconclusive(&self, evidence: &Evidence<'_>, needed: Option<u64>) -> Option<String> {

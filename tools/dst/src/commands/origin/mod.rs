@@ -122,7 +122,7 @@ impl<'a> Origin<'a> {
     pub(crate) fn original_text(&self) -> Option<String> {
         match &self.stored {
             Some(run) => Some(run.original.as_ref().unwrap_or(&run.scenario).clone()),
-            None => files::read_text(&self.bundle.as_ref()?.join(SCENARIO)).ok(),
+            None => files::read_text(&self.bundle.as_ref().unwrap_or(&self.args.scenario).join(SCENARIO)).ok(),
         }
     }
 

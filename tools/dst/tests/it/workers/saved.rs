@@ -18,7 +18,7 @@ run = { main = "300ms", max_down = "all" }
 [system]
 name = "programs"
 roles.server = { command = "sh", args = ["/app/serve"], files."/app".host = "." }
-roles.client = { command = "sh", args = ["-c", "sleep 0.2; echo done"], history.model = "none" }
+roles.client = { command = "sh", args = ["-c", "sleep 0.5; echo done"], history.model = "none" }
 [[fault]]
 name = "at-write"
 enabled.chance = 0.5
@@ -176,6 +176,8 @@ fn only_a_fix_counts_as_fixed() {
     retest("").expect(1).prints("FAILS IN ANOTHER WAY");
     project.write("app.toml", &format!("expect.fails = ['program:sh:exit-4']\n{SCENARIO}"));
     retest("").expect(4);
+    project.write("app.toml", &SCENARIO.replace("do.kill", "do.pause"));
+    retest("").expect(4).prints("`fault` is not what it was");
     project.write("app.toml", SCENARIO);
     project.edit("serve", "/log", "/journal");
     retest("").expect(4).prints("`at-write` took effect in none");
@@ -243,12 +245,15 @@ fn a_corpus_entry_of_a_test_tests_the_checkout_that_it_is_in() {
 #[test]
 fn a_native_run_is_named_compared_and_retested() {
     let project = Project::of(scenarios(&[("s", "seeds = {}")]));
-    let run = project.failure_of("sweep s.toml --seeds 10 --planted misbehaving.forgets");
+    let run = project.failure_of("sweep s.toml --seeds 2 --planted misbehaving.panics");
     project.replay_same(&run);
     project.dst(&format!("retest {run}")).expect(1);
     let (fixed, _) = run.split_once(" --planted").unwrap();
     project.dst(&format!("replay {fixed}")).expect(4).says(OTHER_RUN).says("the planted bugs were");
     project.dst(&format!("retest {fixed}")).expect(0);
+    project.dst(&format!("replay {run} --keep kept.toml")).expect(1);
+    project.dst("retest kept.toml").expect(1);
+    project.dst("retest kept.toml --no-planted").expect(0);
 }
 
 #[test]
