@@ -319,6 +319,8 @@ class Client(seedbed.Client):
         name, highest = f"t{self.random.getrandbits(48)}", max(numbers)
         # A transaction leaves the list only when its row is visible, so the list is read first.
         expected = promised.copy() - self.prepared()
+        if expected:
+            PREPARED.expect()
         # Only the commit shows that the server is still the primary.
         if not (found := self.transact(work, "READ COMMITTED")):
             return False

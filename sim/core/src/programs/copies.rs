@@ -67,6 +67,6 @@ impl Copies {
     pub(super) fn original_of(&self, copy: &Path) -> Option<PathBuf> {
         let mut namesakes = self.files.read.keys().filter(|path| path.file_name() == copy.file_name());
         let original = namesakes.find(|path| self.copy_of(path).as_deref() == Some(copy))?;
-        Some(self.places.project.join(original))
+        Some(self.places.project.join(original).components().collect())
     }
 }

@@ -244,8 +244,7 @@ fn the_wall_clock_can_be_stepped_and_the_monotonic_clock_not() {
             sim.inject(Fault::Clock { nodes: vec![node], offset: Offset::from_nanos(-5_000_000_000), drift_ppm: 0 });
         look();
         // A restart does not set the clock.
-        sim.crash(node);
-        sim.boot(node);
+        drop(sim.inject(Fault::Kill(vec![node])));
         look();
         drop((ahead, back));
         look();

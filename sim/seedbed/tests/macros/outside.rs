@@ -131,7 +131,7 @@ fn an_invalid_scenario_or_a_vacuous_run_is_no_pass() {
         (&format!("{CALM}[expect.run]\ncrash = 1"), "crash"),
         (&format!("{CALM}[[fault]]\nat = '1s'\nfor = '1s'\ndo.disk_stall = 'server'"), "never took effect"),
     ] {
-        let printed = with_new_file("new.toml", text, "cargo test", 101);
+        let printed = with_new_file("new.toml", text, "DST_SEEDS=5 cargo test", 101);
         assert!(printed.contains(expected), "{printed}");
     }
 }

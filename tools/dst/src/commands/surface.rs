@@ -19,6 +19,7 @@ const WORDED_PER_COMMAND: &[(&str, &str)] = &[
     ("only", "the one random stream that is reseeded"),
     ("output", "the file that the command writes"),
     ("seeds", "the seeds to run"),
+    ("shard", "the part of the work that this command does"),
     ("strict", "fail for what is otherwise only noted"),
     ("verbose", "print the details that the default output leaves out"),
 ];

@@ -322,7 +322,7 @@ mod tests {
         for seed in [2, 0, 1] {
             let best = json!({
                 "scenario": 0, "seed": seed, "events": 0, "digest": "", "kind": HANG, "signature": "", "at_ns": 0,
-                "explanation": "", "replay": "",
+                "explanation": "", "replay": "", "record": { "seed": 0 },
             });
             let bug = json!({ "count": 1, "scenarios": { "0": 1 }, "best": best, "examples": [[seed, 0]] });
             bugs.insert(key.clone(), from_value(bug).unwrap());

@@ -124,7 +124,7 @@ fn first_case(original: &Original, judge: &mut Judge<'_>) -> Result<(Case, Repor
     let identity = judge.identity;
     Err(BadInput::error(
         format!("shrinking cannot preserve the failure `{identity}`, which depends on the exact timing of the faults"),
-        "shrink another failing seed, or save this run unchanged with `cargo dst replay --freeze`",
+        "shrink another failing seed, or save this run unchanged with `cargo dst replay --keep FILE --freeze`",
     ))
 }
 

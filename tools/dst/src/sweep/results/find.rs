@@ -12,6 +12,7 @@ use super::{DEFINITION, SWEEPS, SweepDirectory, prefix};
 use crate::base::build::{Build, Revision};
 use crate::base::exit::BadInput;
 use crate::base::text;
+use crate::catalog::programs;
 
 /// An error names at most this many sweeps.
 const LISTED: usize = 5;
@@ -80,7 +81,12 @@ pub(crate) fn one(named: &Path, label: Option<&str>) -> Result<SweepDirectory> {
     let (mut ours, others): (Vec<_>, Vec<_>) = sweeps.into_iter().partition(|sweep| is_named || is_ours(sweep));
     match ours.len() {
         0 => {
-            let difference = build_difference(&build, &commit, &others[others.len() - 1]);
+            let latest = &others[others.len() - 1];
+            // With uncommitted changes, the executable that has the programs counts as another build.
+            if !latest.definition.executables.is_empty() {
+                programs::prefer("this sweep")?;
+            }
+            let difference = build_difference(&build, &commit, latest);
             Err(ask_to_choose(format!("expected a sweep of this build{place}, found others: {difference}"), &others))
         }
         1 => {

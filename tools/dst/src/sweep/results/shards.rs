@@ -243,7 +243,7 @@ mod tests {
     fn totals(runs: u64, has_bug: bool) -> Totals {
         let best = json!({
             "scenario": 0, "seed": 0, "events": 0, "digest": "", "kind": "Runaway", "signature": "", "at_ns": 0,
-            "explanation": "", "replay": "",
+            "explanation": "", "replay": "", "record": { "seed": 0 },
         });
         let bug = json!({ "count": 1, "scenarios": {}, "best": best, "examples": [] });
         let mut totals = Totals { counts: Counts { runs, ..Counts::default() }, ..Totals::default() };

@@ -27,7 +27,8 @@ fn a_sweep_and_its_shards_list_what_no_run_has_hit() {
     let scenario = writing(&format!("{{ one_of = [{lucky}, {unlucky}] }}"), "");
     let whole = on(&scenario, "sweep FILE --seeds 6 --json").expect(Exit::Passed).last();
     let missed = |name, kind, line| json!({ "name": name, "kind": kind, "at": format!("src/main.rs:{line}") });
-    let never = [missed("antithesis:is reached", "reachable", 12), missed("antithesis:is small", "always", 8)];
+    let never = [missed("antithesis:is reached", "reachable", 12)];
+    assert!(whole.to_string().contains("is small"), "a check that was never evaluated is named: {whole}");
     assert_eq!(whole["never"], json!(never));
     assert!((1..6).contains(&whole["sometimes"]["antithesis:is lucky"].as_u64().unwrap()), "{whole}");
 

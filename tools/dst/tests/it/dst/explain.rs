@@ -61,7 +61,7 @@ fn what_is_no_run_is_bad_input() {
     let directory = directory.path().display();
     for (run, expected) in [
         ("tests/scenarios/calm.toml", "expected a seed after the scenario"),
-        (&*format!("{directory}"), "is not a bundle with a run"),
+        (&*format!("{directory}"), "is a directory, but not a bundle"),
         (&*format!("{directory}/cut.toml 3"), "cut.toml:2"),
         (&*format!("{directory}/none.toml 3"), "none.toml"),
         ("tests/scenarios/calm.toml 3 --planted nope", "nope"),

@@ -210,7 +210,7 @@ fn shrinking_keeps_the_planted_bug_that_caused_the_failure() {
     assert_eq!((&of_frozen["planted"], &of_frozen["notes"]), (&shrunk["planted"], &shrunk["notes"]));
     // With a seed the file is an ordinary scenario, without its planted bugs.
     directory.dst(&format!("replay @/small.toml {}", shrunk["seed"]), Exit::Passed);
-    assert!(directory.dst("sweep @/small.toml --seeds 1", Exit::Passed).err.contains("add --planted twins.early"));
+    directory.dst("sweep @/small.toml", Exit::BugFound);
     for command in
         ["explain @/small.toml --text", "explain @/small.toml --likelihood --text --tries 1", "shrink @/small.toml"]
     {

@@ -46,7 +46,7 @@ fn a_fault_that_is_refused_or_hits_nothing_has_not_taken_effect() {
     sweep(&format!("{REFUSED}{PAUSE}"), "--seeds 2").expect(Exit::Passed);
     sweep(&format!("{REFUSED}optional = true"), "--seeds 2").expect(Exit::Passed);
     let idle = "[[fault]]\nat = '1ms'\nfor = '1ms'\ndo.disk_stall = 'client'\n";
-    assert_has(&unmet(idle, 2), &["no operation waited"]);
+    assert_has(&unmet(idle, 5), &["no operation waited"]);
     let one_of = "[[fault]]\nat = '1ms'\nfor = '50ms'\ndo.one_of = [{ pause = 'server' }, { crash = 'server' }]\n";
     assert_has(&unmet(one_of, 20), &["the alternative `fault-1.one_of[1]`"]);
 }
@@ -109,10 +109,9 @@ fn saved_results_are_discarded_when_a_file_of_the_host_changes() {
 
     shard(1);
     assert_has(&shard(1), &["already complete"]);
-    for (file, changed) in [("app/absent", "app/absent"), ("app/listed/new", "app/listed"), ("app/start", "app/start")]
-    {
+    for file in ["app/absent", "app/listed/new", "app/start"] {
         write(file, &script.replace("1000", "2000"));
-        assert_has(&shard(1), &[&format!("{changed}` has changed")]);
+        assert_has(&shard(1), &[&format!("{file}` has changed")]);
     }
     write("app/start", script);
     shard(2);

@@ -103,6 +103,6 @@ fn help_groups_the_commands() {
     let help = dst("--help").expect(Exit::Passed).out;
     assert_has(
         &help,
-        &["\nFind bugs:\n  sweep ", "\nUnderstand a failure:\n  replay ", "\nExamples:\n", "\nExit codes:\n"],
+        &["\nFind bugs:\n  sweep ", "\nUnderstand and fix a failure:\n  replay ", "\nExamples:\n", "\nExit codes:\n"],
     );
 }

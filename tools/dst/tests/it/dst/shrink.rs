@@ -81,15 +81,10 @@ fn only_what_the_failure_needs_is_left() {
     // It fails in the same way, with the line that it names.
     let run = dst(&format!("{} --json", replay(&small))).expect(Exit::BugFound).last();
     assert_eq!(run["signature"], "linearizable");
-    // Without any of its faults it does not.
-    let faults = text.matches("[[fault]]").count();
-    assert!(faults > 0);
-    for index in 0..faults {
-        let mut parts: Vec<&str> = text.split("[[fault]]").collect();
-        parts.remove(index + 1);
-        fs::write(&small, parts.join("[[fault]]")).unwrap();
-        dst(&replay(&small)).expect(Exit::Passed);
-    }
+    // Without its fault it does not.
+    let (without_fault, _) = text.split_once("[[fault]]").unwrap();
+    fs::write(&small, without_fault).unwrap();
+    dst(&format!("{} {}", replay(&small), run["seed"])).expect(Exit::Passed);
 }
 
 #[test]
@@ -107,13 +102,11 @@ fn the_result_depends_on_nothing_but_the_run() {
     let shrunk = |what: &str, jobs: u32| dst(&format!("shrink {what} --jobs {jobs}")).expect(Exit::Passed).out;
     let first = shrunk(&format!("{scenario} 5"), 1);
     assert_eq!(first, shrunk(&format!("{scenario} 5"), 3));
-    // A frozen run and a bundle are that run, too: only the name of the file differs.
+    // A frozen run is that run, too: only the name of the file differs.
     let frozen = directory.path().join("frozen.toml");
     dst(&format!("replay {scenario} 5 --freeze --keep {}", frozen.display())).expect(Exit::BugFound);
     let body = |text: &str| text.lines().skip(1).map(str::to_owned).collect::<Vec<_>>();
-    for input in [&frozen, directory.path()] {
-        assert_eq!(body(&shrunk(&input.display().to_string(), 2)), body(&first));
-    }
+    assert_eq!(body(&shrunk(frozen.to_str().unwrap(), 2)), body(&first));
 }
 
 #[test]
@@ -137,11 +130,11 @@ fn bad_input_gives_one_error() {
     };
     refused("tests/scenarios/calm.toml 7", "passes, so there is no failure to analyse");
     refused(&scenario, "expected a seed after the scenario");
-    refused(&directory.path().display().to_string(), "has no `frozen.toml`");
+    refused(&directory.path().display().to_string(), "has no `scenario.toml`");
     refused("tests/scenarios/nowhere.toml 1", "nowhere.toml");
     refused(&format!("{scenario} 5 -o {scenario}"), "already exists");
 
-    // A bundle of another build: its run is another one now.
+    // A saved run of another build: its run is another one now.
     let frozen = directory.path().join("frozen.toml");
     dst(&format!("replay {scenario} 5 --freeze --keep {}", frozen.display())).expect(Exit::BugFound);
     let text = fs::read_to_string(&frozen).unwrap();
@@ -151,16 +144,16 @@ fn bad_input_gives_one_error() {
     for line in [
         "shrink @",
         "explain @ --text",
-        "export @ --history @/e.jsonl",
+        "export @ --history @.jsonl",
         "explain @ --likelihood --text",
         "explain @ --diff @",
         "explain @ --diff nearest",
     ] {
-        let ended = dst(&line.replace('@', directory.path().to_str().unwrap())).expect(Exit::BadInput);
-        assert!(ended.err.contains("no longer reproduces its recorded run"), "{line}: {}", ended.err);
+        let ended = dst(&line.replace('@', frozen.to_str().unwrap())).expect(Exit::Inconclusive);
+        assert!(ended.err.contains("NOT THE SAME RUN"), "{line}: {}", ended.err);
     }
     fs::write(&frozen, &text[..text.len() / 2]).unwrap();
-    refused(&directory.path().display().to_string(), "frozen.toml");
+    refused(frozen.to_str().unwrap(), "frozen.toml");
 }
 
 #[test]

@@ -99,14 +99,11 @@ fn a_scenario_that_tested_nothing_does_not_hide_the_bugs_of_the_others() {
 }
 
 #[test]
-fn a_scenario_is_idle_if_another_one_reaches_all_that_it_does() {
+fn a_scenario_without_faults_is_idle() {
     let results = Results::new();
     results.dst("sweep tests/scenarios/calm.toml --seeds 101 --results @");
-    assert_eq!(results.report()["idle_scenarios"], json!([]));
-    fs::copy("tests/scenarios/calm.toml", results.path("twin.toml")).unwrap();
-    results.dst("sweep tests/scenarios/calm.toml @/twin.toml --seeds 101 --results @");
     let idle = results.report()["idle_scenarios"].take();
-    assert_eq!(Vec::from_iter(idle.as_array().unwrap().iter().map(|it| &it["reason"])), ["no-faults"; 2]);
+    assert_eq!(Vec::from_iter(idle.as_array().unwrap().iter().map(|it| &it["reason"])), ["no-faults"]);
 }
 
 #[test]

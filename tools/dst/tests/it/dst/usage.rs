@@ -52,7 +52,7 @@ fn what_is_no_command_is_bad_input() {
         ("sweep --seeds 4 --shard slice:3/2", "there is no shard 3 of 2"),
         ("merge", "<RESULTS>"),
         ("merge results --trends t.html --junit r.xml", "cannot be used with"),
-        ("replay tests/scenarios/calm.toml minus", "invalid digit"),
+        ("replay tests/scenarios/calm.toml minus", "expected a seed such as 17"),
         ("replay tests/scenarios/calm.toml 1 --kind fautl", "'fault'"),
         ("replay tests/scenarios/calm.toml 1 --force", "--keep"),
         ("new scenario plain", "<NAME>"),

@@ -204,7 +204,9 @@ fn searches_keep_their_workers_and_find_what_they_find_without_snapshots() {
             |out: String| fs::read_to_string(&small).inspect(|_| fs::remove_file(&small).unwrap()).unwrap_or(out);
         let found = result(ended.out);
         assert!(found.len() > 200);
-        assert_eq!(found, result(crate::dst::dst(&line).out));
+        // The paths that follow are relative to the working directory.
+        let without_paths = |text: &str| text.split("\nfrom = ").next().unwrap().to_owned();
+        assert_eq!(without_paths(&found), without_paths(&result(crate::dst::dst(&line).out)));
     }
 }
 

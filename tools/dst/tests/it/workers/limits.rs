@@ -91,7 +91,7 @@ fn no_command_takes_a_slow_run_for_a_bug() {
         ("replay s.toml 1 --trace", 4, "UNKNOWN unknown:timeout"),
         ("sweep kept.toml --refresh", 4, "INCONCLUSIVE, the time limit was reached: 1 run"),
         ("shrink s.toml 1", 2, "--timeout"),
-        ("explain s.toml 1 --text", 2, "raise --timeout"),
+        ("explain s.toml 1 --text", 0, "UNKNOWN unknown:timeout"),
     ] {
         let ended = dst(&directory, &format!("{line} --timeout 5ms")).end().expect(code);
         let printed = ended.out + &ended.err.join("\n");

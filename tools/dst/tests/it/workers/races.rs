@@ -38,7 +38,7 @@ fn a_race_shrinks_to_the_one_preemption_that_it_needs() {
 
     let without = small.lines().filter(|line| !line.contains(", hit = ")).collect::<Vec<_>>().join("\n");
     fs::write(directory.path().join("without.toml"), without).unwrap();
-    assert!(!dst("replay without.toml", 0).contains("did not reach"));
+    assert!(!dst("replay without.toml", 4).contains("did not reach"));
 
     for (key, error) in [
         ("breakpoints = 2", "expected a fraction from 0 to 1"),
@@ -55,5 +55,5 @@ fn a_race_shrinks_to_the_one_preemption_that_it_needs() {
     // The fix removes the instruction, so the pass says nothing about the race.
     let fixed = source().replace("pthread_mutex_lock(&mutex);", "").replace("pthread_mutex_unlock(&mutex);", "");
     build(&directory, &fixed);
-    assert_has(&dst("replay small.toml", 0), &["which the run did not reach"]);
+    assert_has(&dst("replay small.toml --current-build", 4), &["which the run did not reach"]);
 }

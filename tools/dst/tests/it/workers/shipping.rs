@@ -66,7 +66,7 @@ fn the_code_coverage_of_copies_is_that_of_their_originals() {
     let here = dst(&directory, "sweep . --seeds 12 --coverage --json").end().expect(0).summary();
     let there = on_slurm(&directory, &format!("{SLURM} --coverage"), "rm -r server app", "").expect(0).summary();
     assert!(here["code_coverage"][0]["blocks"]["reached"].as_u64() > Some(0));
-    assert!(here["code_coverage"] == there["code_coverage"]);
+    assert_eq!(here["code_coverage"], there["code_coverage"]);
 }
 
 #[test]

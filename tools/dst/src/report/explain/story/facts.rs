@@ -131,6 +131,11 @@ impl<'a> Facts<'a> {
         ops.iter().map(|&op| self.history[op].invoked_ns).min().unwrap_or(self.failure.at_ns)
     }
 
+    /// Whether the run has failed, as opposed to one that was stopped or has tested nothing.
+    pub(super) fn has_verdict(&self) -> bool {
+        self.run.report.outcome != seedbed::Outcome::Unknown
+    }
+
     /// Whether the run is one of `dst test`, whose only node is the test.
     pub(super) fn is_of_test(&self) -> bool {
         self.run.report.system == programs::TEST && self.run.nodes.len() == 1

@@ -101,8 +101,9 @@ impl Story {
         notes.extend(report.programs.hints.iter().cloned());
         notes.extend(inspection::suggestion(&facts, application, &groups));
 
+        let verdict = if facts.has_verdict() { "FAIL" } else { "UNKNOWN" };
         Story {
-            title: format!("FAIL {} at {}: {of}", failure.signature, Stamp(failure.at_ns)),
+            title: format!("{verdict} {} at {}: {of}", failure.signature, Stamp(failure.at_ns)),
             explanation: headline::explanation(&facts, precision),
             opening: Some(Opening::of(&facts, &groups)),
             headline: headline::of(&facts, &groups, precision),

@@ -12,6 +12,7 @@ use super::application::Application;
 use super::facts::Facts;
 use super::groups::Group;
 use super::{deliveries, faults, logs, operations, steps, subjects, threads, trail};
+use crate::catalog::programs;
 
 /// Leaves room for the title, the explanation, the headline and the footer within 60 lines.
 const MAX_SENTENCES: usize = 38;
@@ -36,6 +37,11 @@ pub(super) fn of(facts: &Facts<'_>, application: Option<&Application<'_>>) -> Ve
     story.add(10, trail::steps(facts));
     if facts.is_of_test() {
         story.add(MAX_SENTENCES, logs::of_test(facts));
+    } else if facts.run.report.system == programs::TEST {
+        // A cluster test.
+        story.add(6, steps::observed(facts));
+        story.add(12, logs::of_test(facts));
+        story.add(12, operations::exchanges(facts));
     } else if facts.run.has_programs() {
         story.add(8, steps::roles(facts, |_| 1));
         story.add(6, steps::observed(facts));
@@ -52,6 +58,11 @@ pub(super) fn of(facts: &Facts<'_>, application: Option<&Application<'_>>) -> Ve
         story.add(6, operations::exchanges(facts));
         story.add(4, steps::reactions(facts));
         story.add(14, steps::of_suspects(facts));
+    }
+    if !facts.has_verdict() {
+        // No check points to an event, so the story shows what the clients did last.
+        let operations = facts.past().filter(|(_, record)| record.kind == Kind::Op);
+        story.add(6, operations.map(|(event, _)| vec![event]));
     }
 
     story.groups.into_values().collect()

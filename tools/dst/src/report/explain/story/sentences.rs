@@ -42,7 +42,9 @@ pub(super) fn of(
     let missed = damage.map(|damage| format!("; this is the {} write", damage.fate()));
     let is_loss = missed.is_some() || record.kind == Kind::Drop || matches!(record.payload, Payload::Unsynced(_));
     let of_op = op.map(|op| operation(facts, op, record) + &missed.unwrap_or_default());
-    let text = if event == facts.at {
+    let text = if event == facts.at && !facts.has_verdict() {
+        "the run ends without a verdict".to_owned()
+    } else if event == facts.at {
         format!("{}the check `{}` fails", of_op.map_or(String::new(), |text| text + "; "), facts.failure.signature)
     } else {
         let text =

@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_ends_its_process_is_not_made_again() {
+    fn a_run_that_ends_its_process_has_a_partial_trace() {
         let systems: [Box<dyn seedbed::DynSystem>; 1] = [Box::new(Idle)];
         let registry = Registry::new(&systems);
         let out = tempfile::tempdir().unwrap();
@@ -393,12 +393,10 @@ mod tests {
         let place = out.path().join("hang");
         let batch = Batch::new(Workers::Threads, Limits::default(), Arc::new(Silent));
         let note = bundle(out.path(), &place, &failure("process:hang", 3), &subject, &batch, None).unwrap();
-        assert_eq!(note, None, "that it is not made again is as it should be");
-        let mut files: Vec<_> = fs::read_dir(&place).unwrap().map(|entry| entry.unwrap().file_name()).collect();
-        files.sort();
-        assert_eq!(files, [directory::MANIFEST, "README.md", "scenario.toml"]);
+        assert_eq!(note, None, "this is no error of the sweep");
+        assert!(place.join("trace.txt").exists());
         let readme = fs::read_to_string(place.join("README.md")).unwrap();
-        for text in ["cargo dst replay x.toml 3", "it was not repeated here", "last words"] {
+        for text in ["cargo dst replay x.toml 3", PARTIAL, "last words"] {
             assert!(readme.contains(text), "{readme}");
         }
     }
