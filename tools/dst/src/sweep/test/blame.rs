@@ -31,6 +31,9 @@ const LONGEST_PREEMPTION: Time = Time::from_nanos(8 * MILLISECOND);
 /// The search for the shortest stall ends when its bounds differ by this fraction, or by a millisecond.
 const PRECISION_DIVISOR: u64 = 20;
 
+/// Half of the seeds delay the loopback interface, so fewer failures than these may all do so by chance.
+const FAILURES_FOR_LINK: usize = 4;
+
 /// The report on one bug of a test, or on one of its warnings.
 pub(crate) struct Failed {
     /// The number of seeds that have shown it.
@@ -153,7 +156,9 @@ impl Trial<'_> {
         };
         // The search for a subset stops at its first failing seed, so it cannot tell whether other seeds fail without
         // the delays.
-        let needs_link = tests == case.tests && failed.iter().all(|report| has_delayed_loopback(&task, report));
+        let needs_link = tests == case.tests
+            && failed.len() >= FAILURES_FOR_LINK
+            && failed.iter().all(|report| has_delayed_loopback(&task, report));
         let report = failed.into_iter().min_by_key(preference).context("a seed has failed")?;
 
         // A deadlock or a data race fails the test even if it needs its stall, but the user should know that it does.
@@ -263,7 +268,10 @@ impl Trial<'_> {
         ensure!(repeats, "a test failed, but its run is not reproducible; {help}: {replay}");
         let failure = bugs_of(&report).find(|it| it.identity == identity).context("the run has the bug")?.clone();
         let record = Replay { failure: Some(failure.signature.clone()), ..saved::replay_table(&again, &[]) };
-        let saved = SavedRun::new(&task.scenario, task.system, record, &again);
+        let mut saved = SavedRun::new(&task.scenario, task.system, record, &again);
+        // The file also has a comment with its checksum.
+        let written = files::read_text(task.scenario.path().as_ref())?;
+        saved.sources.insert(saved::hash_of_text(&seedbed::scenario::Source::new("", &written)));
         Ok(Some(Failed {
             count,
             report,
