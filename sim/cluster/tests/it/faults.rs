@@ -37,7 +37,11 @@ fn of_nodes(cluster: Cluster) {
     }
     assert_ne!(address(), first_address);
     assert_breaks(cluster.crash_loop(a, SECOND, 9 * SECOND), works);
-    assert_breaks(cluster.slow_cpu(a, 2 * SECOND), works);
+    // The steps that were due during the fault stay slow.
+    assert_breaks(cluster.slow_cpu(a, 2 * SECOND), || {
+        sleep(60 * SECOND);
+        works()
+    });
 
     cluster.crash_restart(a);
     assert_eq!(ask(a, "count").unwrap(), "1");

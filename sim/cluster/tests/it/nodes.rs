@@ -25,7 +25,7 @@ fn statics_die_with_a_node_and_synced_files_do_not(cluster: Cluster) -> io::Resu
 
 async fn announce(version: String) {
     emit((version, tokio::runtime::Handle::current().metrics().num_workers()));
-    std::future::pending().await
+    tokio::time::sleep(600 * SECOND).await
 }
 
 #[cluster]

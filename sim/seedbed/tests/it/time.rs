@@ -274,8 +274,7 @@ fn both_clocks_stand_still_during_a_poll_and_only_a_power_loss_resets_the_monoto
             }
         });
         sim.run_for(ms(50));
-        sim.inject(Fault::Kill(vec![node]));
-        sim.boot(node);
+        drop(sim.inject(Fault::Kill(vec![node])));
         sim.run_for(ms(50));
         sim.crash(node);
         sim.boot(node);

@@ -100,11 +100,13 @@ impl TestTarget {
             let targets = member["targets"].as_array()?.iter().filter(|it| kind == "lib" || it["kind"][0] == kind);
             let name =
                 targets.filter_map(|it| it["name"].as_str()).find(|name| name.replace('-', "_") == crate_name)?;
+            // The test starts in that directory, and the variable is missing if Cargo has not started it.
+            let directory = Path::new(member["manifest_path"].as_str()?).parent()?.display().to_string();
             Some(TestTarget {
                 name: format!("{package}/{kind}/{name}"),
                 path: path.to_owned(),
                 has_harness: true,
-                env: of_cargo.collect(),
+                env: of_cargo.chain([("CARGO_MANIFEST_DIR".to_owned(), directory)]).collect(),
                 workspace: metadata["workspace_root"].as_str()?.into(),
                 target_directory: metadata["target_directory"].as_str()?.into(),
             })

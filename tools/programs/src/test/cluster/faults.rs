@@ -41,7 +41,7 @@ impl System for Subject {
 /// The text of the scenario. An error says what is wrong with a file.
 pub(super) fn scenario(faults: Faults) -> Result<String, String> {
     // The test decides when the faults end.
-    let mut run = toml! { main = "1000h" };
+    let mut run = toml! { main = "24h" };
     let mut scenario = Table::new();
     match faults {
         Faults::Rules(rules) => {
