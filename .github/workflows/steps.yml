@@ -78,6 +78,7 @@ jobs:
           - installed
           - adapters
           - adapters_programs
+          - adapters_clusters
           - adapters_go
           - release
     runs-on: ubuntu-24.04

@@ -1,105 +1,95 @@
-//! Changes the members' keys, and compares each copy of a state with its original. It logs what is wrong.
+//! Changes the members' keys, and compares each copy of a state with its original.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tokio::time::sleep;
-use wire::{Peer, duration, json, log, setting};
+use tokio::time::{Instant, sleep};
+use wire::{Peer, duration, setting};
 
-use crate::{PATIENCE, Request, State, View};
+use crate::member::{PATIENCE, Request, State, View};
+
+/// The kind of a wrong result, and its details.
+pub type Wrong = (&'static str, String);
+
+pub const UNDELETED: &str = "a deleted key has come back";
+
+fn members() -> Vec<Peer> {
+    wire::addresses().iter().map(|address| Peer::new(address)).collect()
+}
 
 /// The original was read after the copy. Each member expires keys by its own clock, so those prove nothing.
-fn compare(copy: &State, original: &State) -> Result<(), &'static str> {
+fn compare(copy: &State, original: &State) -> Result<(), Wrong> {
     let lacks = |a: &State, b: &State| {
         b.items.iter().any(|(key, item)| !item.expires && item.version <= a.version && a.items.get(key) != Some(item))
     };
+    let details = || format!("the copy is {copy:?}, and the original {original:?}");
     if lacks(copy, original) {
-        Err("missing")
+        Err(("a key is missing", details()))
     } else if copy.version >= original.version && lacks(original, copy) {
-        Err("undeleted")
+        Err((UNDELETED, details()))
     } else {
         Ok(())
     }
 }
 
-fn audit(observer: &View, owner: &View) {
-    let original = &owner.states[&owner.me];
-    if let Some(copy) = observer.states.get(&owner.me)
-        && let Err(what) = compare(copy, original)
-    {
-        log!("{what}: {} has {copy:?}, and its owner {} has {original:?}", observer.me, owner.me);
-    }
-    if !observer.live.contains(&owner.me) {
-        log!("suspected: {} by {}", owner.me, observer.me);
-    }
-}
-
-pub async fn work(mut members: Vec<Peer>) {
-    // The default seed comes from the clock, which is much the same in all simulated runs.
-    fastrand::seed(std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), 0));
-    let think = duration("think", Duration::from_millis(200));
-    loop {
-        let [observer, owner] = [(); 2].map(|()| fastrand::usize(..members.len()));
-        if let Ok(copy) = members[observer].call(Request::View, PATIENCE).await
-            && let Ok(original) = members[owner].call(Request::View, PATIENCE).await
+pub async fn work(seconds: u64) -> Result<(), Wrong> {
+    let mut members = members();
+    let mut rng = wire::rng();
+    let end = Instant::now() + Duration::from_secs(seconds);
+    while Instant::now() < end {
+        let [observer, owner] = [(); 2].map(|()| rng.usize(..members.len()));
+        if let Ok(of_observer) = members[observer].call::<View>(Request::View, PATIENCE).await
+            && let Ok(of_owner) = members[owner].call::<View>(Request::View, PATIENCE).await
+            && let Some(copy) = of_observer.states.get(&of_owner.me)
         {
-            audit(&copy, &original);
+            compare(copy, &of_owner.states[&of_owner.me])?;
         }
-        for _ in 0..fastrand::u8(1..6) {
-            let (key, value) = (format!("k{}", fastrand::u8(..setting("keys", 4))), fastrand::u8(..9).to_string());
-            let request = match fastrand::u8(..if setting("ttl", true) { 8 } else { 6 }) {
+        for _ in 0..rng.u8(1..6) {
+            let key = format!("k{}", rng.u8(..setting("keys", 4)));
+            let value = rng.u8(..9).to_string();
+            let request = match rng.u8(..if setting("ttl", true) { 8 } else { 6 }) {
                 0..4 => Request::Set(key, value),
                 4..6 => Request::Delete(key),
                 6 => Request::SetWithTtl(key, value),
                 _ => Request::DeleteAfterTtl(key),
             };
             let Ok(()) = members[owner].call(&request, PATIENCE).await else { break };
-            println!("{owner}: {}", json(request));
         }
-        sleep(Duration::from_millis(fastrand::u64(..=think.as_millis() as u64))).await;
+        sleep(duration("think", "200ms").mul_f64(rng.f64())).await;
     }
+    Ok(())
 }
 
-async fn agree(members: &mut [Peer]) -> Result<(), String> {
+/// Checks that all members see exactly each other, with the same keys.
+async fn agree() -> Result<(), Wrong> {
     let mut views: Vec<View> = vec![];
-    for member in members {
-        views.push(member.call(Request::View, PATIENCE).await.map_err(|error| format!("membership: {error}"))?);
+    for mut member in members() {
+        views.push(member.call(Request::View, PATIENCE).await.map_err(|error| ("no answer", error.to_string()))?);
     }
     let all: BTreeSet<_> = views.iter().map(|view| view.me.clone()).collect();
-    if let Some(view) = views.iter().find(|view| view.live != all || !view.watched.keys().eq(&all)) {
-        return Err(format!(
-            "membership: {} has {:?}, and {:?} in its watcher",
-            view.me,
-            view.live,
-            view.watched.keys()
-        ));
-    }
-    for (view, owner) in views.iter().flat_map(|view| views.iter().map(move |owner| (view, owner))) {
-        let [copy, watched, original] = [&view.states, &view.watched, &owner.states].map(|states| &states[&owner.me]);
-        let wrong =
-            |what, copy| Err(format!("{what}: {} has {copy:?}, and its owner {} has {original:?}", view.me, owner.me));
-        if let Err(what) = compare(copy, original) {
-            return wrong(what, copy);
-        } else if copy != original || copy.items.values().any(|item| item.expires) {
-            return wrong("diverged", copy);
-        } else if watched.version != original.version || compare(watched, original).is_err() {
-            return wrong("watcher", watched);
+    for View { me, states, live, watched } in &views {
+        if *live != all || !watched.keys().eq(&all) || !states.keys().eq(&all) {
+            return Err(("wrong members", format!("{me} has {live:?}, {:?} and {:?}", watched.keys(), states.keys())));
+        }
+        for owner in &views {
+            let [copy, watched, original] = [states, watched, &owner.states].map(|states| &states[&owner.me]);
+            compare(copy, original)?;
+            compare(watched, original)?;
+            if copy != original || watched.version != original.version || copy.items.values().any(|item| item.expires) {
+                return Err(("a copy is stale", format!("{me} has {copy:?} and {watched:?} for {original:?}")));
+            }
         }
     }
-    match views.iter().find(|view| !view.states.keys().eq(&all)) {
-        Some(view) => Err(format!("uncollected: {} has {:?}", view.me, view.states.keys())),
-        None => Ok(()),
-    }
+    Ok(())
 }
 
-/// Waits until all members see exactly each other, with the same keys.
-pub async fn settle(mut members: Vec<Peer>) {
-    for left in (0..duration("settle", Duration::from_secs(40)).as_secs()).rev() {
-        sleep(Duration::from_secs(1)).await;
-        match agree(&mut members).await {
-            Ok(()) => return println!("settled"),
-            Err(why) if left == 0 => log!("{why}"),
-            Err(_) => {}
+/// Waits until the members agree.
+pub async fn settle(seconds: u64) -> Result<(), Wrong> {
+    for _ in 0..seconds {
+        if agree().await.is_ok() {
+            return Ok(());
         }
+        sleep(Duration::from_secs(1)).await;
     }
+    agree().await
 }

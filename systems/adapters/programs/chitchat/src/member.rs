@@ -1,13 +1,5 @@
 //! A member of a chitchat cluster. It gossips over UDP, and answers the client over TCP on the same port. Its settings
-//! are variables of the environment: see `config`, and `padding`, `catch_up` and `workers`.
-//!
-//! ```sh
-//! all=127.0.0.1:7000,127.0.0.1:7001,127.0.0.1:7002
-//! for id in 0 1 2; do chitchat $all $id & done
-//! timeout 10 chitchat $all work; chitchat $all settle
-//! ```
-
-mod client;
+//! are those of `config`, and `padding`, `catch_up` and `workers`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -19,15 +11,15 @@ use chitchat::{
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
-use wire::{Peer, duration, json, log, setting};
+use wire::{Peer, duration, json, setting};
 
-const PATIENCE: Duration = Duration::from_millis(200);
+pub const PATIENCE: Duration = Duration::from_millis(200);
 /// The last value that the listener was told, by member and key.
 static HEARD: Mutex<BTreeMap<(String, String), String>> = Mutex::new(BTreeMap::new());
 static LAGGING: Notify = Notify::const_new();
 
 #[derive(Serialize, Deserialize)]
-enum Request {
+pub enum Request {
     Set(String, String),
     SetWithTtl(String, String),
     Delete(String),
@@ -36,27 +28,34 @@ enum Request {
     States,
 }
 
+#[derive(Serialize, Deserialize)]
+pub enum Event {
+    Started,
+    /// A copy has lagged for too long, and is filled anew.
+    Reset,
+}
+
 /// A visible key.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-struct Item {
-    value: String,
-    version: u64,
-    expires: bool,
+pub struct Item {
+    pub value: String,
+    pub version: u64,
+    pub expires: bool,
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-struct State {
-    version: u64,
-    items: BTreeMap<String, Item>,
+pub struct State {
+    pub version: u64,
+    pub items: BTreeMap<String, Item>,
 }
 
 /// What one member knows of all.
 #[derive(Serialize, Deserialize)]
-struct View {
-    me: String,
-    states: BTreeMap<String, State>,
-    live: BTreeSet<String>,
-    watched: BTreeMap<String, State>,
+pub struct View {
+    pub me: String,
+    pub states: BTreeMap<String, State>,
+    pub live: BTreeSet<String>,
+    pub watched: BTreeMap<String, State>,
 }
 
 fn name(id: &ChitchatId) -> String {
@@ -84,9 +83,8 @@ fn view(chat: &Chitchat) -> View {
     let states = summary(chat.node_states());
     for (member, state) in &states {
         for (key, item) in state.items.iter().filter(|(_, item)| !item.expires) {
-            if HEARD.lock().unwrap().get(&(member.clone(), key.clone())) != Some(&item.value) {
-                log!("unheard: {key} of {member} is {item:?}");
-            }
+            let heard = HEARD.lock().unwrap().get(&(member.clone(), key.clone())).cloned();
+            assert_eq!(heard.as_ref(), Some(&item.value), "the listener has not heard of {key} of {member}");
         }
     }
     let watched = summary(&chat.live_nodes_watcher().borrow());
@@ -107,7 +105,7 @@ fn answer(chat: &mut Chitchat, request: Request) -> String {
 
 fn config(id: usize, members: &[String]) -> ChitchatConfig {
     let address = members[id].parse().unwrap();
-    let gossip_interval = duration("gossip_interval", Duration::from_millis(200));
+    let gossip_interval = duration("gossip_interval", "200ms");
     ChitchatConfig {
         chitchat_id: ChitchatId::new(id.to_string(), UNIX_EPOCH.elapsed().unwrap().as_millis() as u64, address),
         cluster_id: "cluster".into(),
@@ -119,9 +117,9 @@ fn config(id: usize, members: &[String]) -> ChitchatConfig {
             sampling_window_size: setting("window", 1000),
             max_interval: gossip_interval * 10,
             initial_interval: gossip_interval,
-            dead_node_grace_period: duration("dead_grace", Duration::from_secs(8)),
+            dead_node_grace_period: duration("dead_grace", "8s"),
         },
-        marked_for_deletion_grace_period: duration("tombstone_grace", Duration::from_secs(2)),
+        marked_for_deletion_grace_period: duration("tombstone_grace", "2s"),
         catchup_callback: Some(Box::new(|| LAGGING.notify_one())),
         extra_liveness_predicate: None,
         protocol_version: [chitchat::ProtocolVersion::V0, chitchat::ProtocolVersion::V1][setting("protocol", 0)],
@@ -132,7 +130,7 @@ fn config(id: usize, members: &[String]) -> ChitchatConfig {
 async fn catch_up(chat: &tokio::sync::Mutex<Chitchat>, members: Vec<String>) {
     for member in members.iter().cycle() {
         LAGGING.notified().await;
-        log!("reset");
+        seedbed_test::emit(Event::Reset);
         if setting("catch_up", false)
             && let Ok(states) = Peer::new(member).call::<Vec<NodeState>>(Request::States, PATIENCE).await
         {
@@ -147,12 +145,13 @@ async fn catch_up(chat: &tokio::sync::Mutex<Chitchat>, members: Vec<String>) {
                     state.last_gc_version(),
                 );
             }
-            log!("caught up");
         }
     }
 }
 
-async fn member(id: usize, members: Vec<String>) {
+pub async fn serve(id: usize) -> std::io::Result<()> {
+    seedbed_test::emit(Event::Started);
+    let members = wire::addresses();
     let handle = chitchat::spawn_chitchat(config(id, &members), vec![], &UdpTransport).await.unwrap();
     let chat = &*Box::leak(Box::new(handle.chitchat()));
     let _listener = {
@@ -168,18 +167,7 @@ async fn member(id: usize, members: Vec<String>) {
     tokio::spawn(catch_up(chat, members.clone()));
     let respond = move |request| async move { Some(answer(&mut *chat.lock().await, request)) };
     tokio::select! {
-        end = wire::serve(&members[id], respond) => end.unwrap(),
-        end = handle.termination_watcher() => log!("chitchat has stopped: {end:?}"),
-    }
-}
-
-fn main() {
-    let [_, members, what] = &std::env::args().collect::<Vec<_>>()[..] else { panic!("expected two arguments") };
-    let members = wire::resolve(members);
-    let peers = members.iter().map(|member| Peer::new(member)).collect();
-    match what.as_str() {
-        "work" => wire::run(client::work(peers)),
-        "settle" => wire::run(client::settle(peers)),
-        id => wire::run(member(id.parse().expect("an id, `work` or `settle`"), members)),
+        end = wire::serve(&members[id], respond) => end,
+        end = handle.termination_watcher() => panic!("chitchat has stopped: {end:?}"),
     }
 }

@@ -10,8 +10,9 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use wire::{Peer, json};
 
 use crate::machine::{Builder, Contents, Machine};
+use crate::protocol::{Failure, Request};
+use crate::server::{Link, Network, unknown};
 use crate::wal::{Change, Wal};
-use crate::{Failure, Link, Network, Request, unknown};
 
 openraft::declare_raft_types!(pub Types: R = (), Node = EmptyNode);
 
@@ -154,7 +155,7 @@ fn snapshot(contents: Contents) -> Snapshot<Types> {
 
 impl RaftSnapshotBuilder<Types> for Builder {
     async fn build_snapshot(&mut self) -> Stored<Snapshot<Types>> {
-        self.0.keep(&self.1, "building").await.map(|()| snapshot(self.1.clone())).map_err(failed)
+        self.0.keep(&self.1).await.map(|()| snapshot(self.1.clone())).map_err(failed)
     }
 }
 

@@ -1,28 +1,31 @@
-//! `openraft-client SERVERS` reads, writes and administers the cluster until it is stopped, and prints its history.
-//! With a further argument, it reads all keys on each member before and after one write, and exits.
-//! Settings: `sessions`, `think`, `reads`, `admin`, `admin_pause`.
-
-mod protocol;
+//! Reads, writes and administers the cluster. The settings are `sessions`, `think`, `reads`, `admin` and `admin_pause`.
 
 use std::time::Duration;
 
-use protocol::{Call, Failure, Read, Reply, Request};
-use tokio::time::sleep;
-use wire::{Peer, duration, log, setting};
+use seedbed_test::{History, Model};
+use tokio::{task::JoinSet, time::sleep};
+use wire::{Peer, duration, rng, setting};
+
+use crate::protocol::{Call, Failure, Read, Reply, Request};
 
 const KEYS: [&str; 3] = ["a", "b", "c"];
 
 async fn sleep_up_to(longest: Duration) {
-    sleep(Duration::from_millis(fastrand::u64(..=longest.as_millis() as u64))).await
+    sleep(longest.mul_f64(rng().f64())).await
 }
 
 struct Session {
-    process: usize,
+    history: History,
     servers: Vec<Peer>,
     target: usize,
 }
 
 impl Session {
+    fn new() -> Session {
+        let servers = wire::addresses().iter().map(|to| Peer::new(to)).collect();
+        Session { history: History::new(Model::Kv), servers, target: 0 }
+    }
+
     async fn call(&mut self, call: Call) -> Reply {
         let reply = self.servers[self.target].call(Request::<()>::Client(call), Duration::from_millis(400)).await;
         let reply = reply.unwrap_or(Err(Failure::Unknown(None)));
@@ -35,20 +38,17 @@ impl Session {
     }
 
     fn any(&self) -> u64 {
-        fastrand::u64(..self.servers.len() as u64)
+        rng().u64(..self.servers.len() as u64)
     }
 
     async fn record(&mut self, f: &str, key: &str, value: &str, call: Call) -> bool {
-        let process = self.process;
-        let print = |kind: &str, value: &str| {
-            println!(r#"{{"process":{process},"type":"{kind}","f":"{f}","key":"{key}","value":"{value}"}}"#)
-        };
-        print("invoke", value);
+        let operation = self.history.invoke(f, key, value);
         let reply = self.call(call).await;
         match &reply {
-            Ok(read) => print("ok", if f == "get" { read } else { value }),
-            Err(Failure::Unknown(_)) if f != "get" => print("info", value),
-            Err(_) => print("fail", value),
+            Ok(read) if f == "get" => operation.ok(read),
+            Ok(_) => operation.ok(()),
+            Err(Failure::Unknown(_)) => drop(operation),
+            Err(Failure::Refused(_)) => operation.fail(),
         }
         reply.is_ok()
     }
@@ -57,31 +57,30 @@ impl Session {
         self.record("get", key, "", Call::Get(key.into(), read)).await
     }
 
-    async fn work(mut self) {
+    async fn work(mut self, process: usize) {
         let reads = setting("reads", vec![Read::Index, Read::Follower]);
         for n in 0.. {
-            let (key, value) = (fastrand::choice(KEYS).unwrap(), format!("{}.{n};", self.process));
-            if fastrand::u8(..8) == 0 {
+            let key = wire::one_of(KEYS);
+            let value = format!("{process}.{n};");
+            if rng().u8(..8) == 0 {
                 self.target = self.any() as usize;
             }
             // A session that only reads stays with a deposed leader for as long as that answers.
-            match fastrand::u8(..8) {
-                0 if self.process > 0 => self.record("put", key, &value, Call::Write(format!("{key}={value}"))).await,
-                1..6 if self.process > 0 => {
-                    self.record("append", key, &value, Call::Write(format!("{key}+{value}"))).await
-                }
-                _ => self.get(key, *fastrand::choice(&reads).unwrap()).await,
+            match rng().u8(..8) {
+                0 if process > 0 => self.record("put", key, &value, Call::Write(format!("{key}={value}"))).await,
+                1..6 if process > 0 => self.record("append", key, &value, Call::Write(format!("{key}+{value}"))).await,
+                _ => self.get(key, *rng().choice(&reads).unwrap()).await,
             };
-            sleep_up_to(duration("think", Duration::from_millis(100))).await;
+            sleep_up_to(duration("think", "100ms")).await;
         }
     }
 
     async fn administer(mut self) {
         let kinds: Vec<String> = setting("admin", vec![]);
-        while let Some(kind) = fastrand::choice(&kinds) {
-            sleep_up_to(duration("admin_pause", Duration::from_millis(400))).await;
+        while let Some(kind) = rng().choice(&kinds) {
+            sleep_up_to(duration("admin_pause", "400ms")).await;
             let voters = (0..=self.any() + 1).map(|_| self.any()).collect();
-            let call = match (kind.as_str(), fastrand::u8(..4)) {
+            let call = match (kind.as_str(), rng().u8(..4)) {
                 ("members", 0) => Call::AddLearner(self.any()),
                 ("members", 1) => Call::RemoveLearner(self.any()),
                 ("members", n) => Call::SetVoters { voters, retain: n == 2 },
@@ -115,7 +114,6 @@ impl Session {
             self.get(KEYS[0], Read::Index).await.then_some(())?;
         }
         for member in serde_json::from_str::<Vec<usize>>(&self.call(Call::Members).await.ok()?).unwrap() {
-            log!("reading on {member}");
             self.target = member;
             for key in KEYS {
                 self.get(key, Read::Follower).await.then_some(())?;
@@ -125,22 +123,25 @@ impl Session {
     }
 }
 
-fn main() {
-    let servers = wire::resolve(&std::env::args().nth(1).expect("expected the servers"));
-    let session = |process| Session { process, servers: servers.iter().map(|to| Peer::new(to)).collect(), target: 0 };
-    // The default seed comes from the clock, which is much the same in all simulated runs.
-    fastrand::seed(std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), 0));
-    wire::run(async {
-        if std::env::args().len() > 2 {
-            let mut session = session(0);
-            while session.finish().await.is_none() {
-                // A removed server may name a wrong leader for ever.
-                session.target = session.any() as usize;
-                sleep(Duration::from_millis(100)).await;
-            }
-        } else {
-            tokio::spawn(session(0).administer());
-            futures_util::future::join_all((0..setting("sessions", 4)).map(|process| session(process).work())).await;
+pub async fn work(length: Duration) {
+    let mut sessions = JoinSet::new();
+    sessions.spawn(Session::new().administer());
+    for process in 0..setting("sessions", 4) {
+        sessions.spawn(Session::new().work(process));
+    }
+    _ = tokio::time::timeout(length, sessions.join_all()).await;
+}
+
+/// Reads all keys on each member, before and after one write.
+pub async fn finish() {
+    let mut session = Session::new();
+    for _ in 0..100 {
+        if session.finish().await.is_some() {
+            return;
         }
-    })
+        // A removed server may name a wrong leader for ever.
+        session.target = session.any() as usize;
+        sleep(Duration::from_millis(100)).await;
+    }
+    panic!("the cluster has not recovered");
 }

@@ -5,10 +5,12 @@ use std::sync::{Arc, Mutex};
 use std::{fs, io};
 
 use openraft::EntryPayload;
+use seedbed_test::emit;
 use serde::{Deserialize, Serialize};
-use wire::{json, log, setting};
+use wire::{json, setting};
 
 use crate::api::{Entry, LogId, Members};
+use crate::events::{Event, Installing};
 use crate::wal::{hash, replace};
 
 /// All that the state machine holds after some entry. A snapshot is a copy of it.
@@ -22,10 +24,6 @@ pub struct Contents {
 }
 
 impl Contents {
-    fn report(&self, what: &str) {
-        self.applied.inspect(|id| log!("{what} index {} with digest {}", id.index, self.digest));
-    }
-
     async fn save(&self) -> io::Result<()> {
         let text = json(self);
         tokio::task::spawn_blocking(move || replace("machine", &text).map(drop)).await?
@@ -72,21 +70,21 @@ impl Machine {
                 contents.values.insert(key.into(), old + value);
             }
             EntryPayload::Membership(members) => {
-                log!("voters are {:?}", members.get_joint_config());
+                println!("voters are {:?}", members.get_joint_config());
                 contents.members = Members::new(contents.applied, members);
             }
         }
-        self.publish(contents, "applied").await
+        self.publish(contents).await
     }
 
     pub async fn install(&self, contents: Contents) -> io::Result<()> {
-        self.keep(&contents, "installing").await?;
-        self.publish(contents, "installed").await
+        emit(Installing);
+        self.keep(&contents).await?;
+        self.publish(contents).await
     }
 
     /// A slow builder must not replace a newer snapshot from the leader.
-    pub async fn keep(&self, contents: &Contents, what: &str) -> io::Result<()> {
-        contents.report(what);
+    pub async fn keep(&self, contents: &Contents) -> io::Result<()> {
         let mut snapshot = self.snapshot.lock().await;
         if snapshot.as_ref().is_none_or(|old| old.applied < contents.applied) {
             if !self.durable {
@@ -97,11 +95,13 @@ impl Machine {
         Ok(())
     }
 
-    async fn publish(&self, contents: Contents, what: &str) -> io::Result<()> {
+    async fn publish(&self, contents: Contents) -> io::Result<()> {
         if self.durable {
             contents.save().await?;
         }
-        contents.report(what);
+        if let Some(id) = contents.applied {
+            emit(Event::Applied { index: id.index, digest: contents.digest });
+        }
         *self.live.lock().unwrap() = contents;
         Ok(())
     }

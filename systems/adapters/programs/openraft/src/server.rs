@@ -1,34 +1,24 @@
-//! A key/value store on openraft. It keeps its files in the working directory, and its settings are variables of the
-//! environment: `voters`, `workers`, `save_committed`, `durable_machine`, and each field of openraft's `Config`.
-//!
-//! ```sh
-//! all=127.0.0.1:7000,127.0.0.1:7001,127.0.0.1:7002
-//! for id in 0 1 2; do (mkdir -p $id && cd $id && openraft $id $all) & done
-//! timeout 10 openraft-client $all >history.jsonl
-//! ```
-
-mod api;
-mod machine;
-mod protocol;
-mod wal;
+//! A key/value store on openraft. It keeps its files in the working directory. Its settings are `voters`, `workers`,
+//! `save_committed`, `durable_machine`, and each field of openraft's `Config`.
 
 use std::collections::BTreeSet;
-use std::{env, io, sync::Arc, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 
 use openraft::{ChangeMembers, Config, EmptyNode, ServerState};
 use tokio::signal::unix::{SignalKind, signal};
-use wire::{Peer, json, log, setting};
+use wire::{Peer, json, setting};
 
-use machine::Machine;
-use protocol::{Call, Failure, Read, Reply, Request};
+use crate::machine::Machine;
+use crate::protocol::{Call, Failure, Read, Reply, Request};
+use crate::{api, wal};
 
 const PATIENCE: Duration = Duration::from_millis(400);
 
 /// The address of each id.
-struct Network(Vec<String>);
+pub struct Network(pub Vec<String>);
 
 /// The way to another server.
-struct Link(Peer);
+pub struct Link(pub Peer);
 
 struct Node {
     raft: api::Raft,
@@ -36,8 +26,8 @@ struct Node {
     servers: Vec<String>,
 }
 
-fn unknown(error: impl ToString) -> Failure {
-    log!("error: {}", error.to_string());
+pub fn unknown(error: impl ToString) -> Failure {
+    println!("error: {}", error.to_string());
     Failure::Unknown(None)
 }
 
@@ -52,7 +42,7 @@ impl Node {
     async fn call(&self, call: Call) -> Reply {
         let (raft, trigger) = (&self.raft, self.raft.trigger());
         if !matches!(call, Call::Write(_) | Call::Get(..) | Call::ReadIndex) {
-            log!("asked {}", json(&call));
+            println!("asked {}", json(&call));
         }
         match call {
             Call::Write(command) => api::write(raft, command).await?,
@@ -108,7 +98,7 @@ impl Node {
         while let Ok(now) = wait.metrics(|now| Some((now.state, now.current_term)) != last, "role").await
             && now.state != ServerState::Shutdown
         {
-            log!("became {:?} in term {}", now.state, now.current_term);
+            println!("became {:?} in term {}", now.state, now.current_term);
             last = Some((now.state, now.current_term));
         }
         Err(io::Error::other(format!("openraft has stopped: {:?}", api::metrics(&self.raft).running_state)))
@@ -119,21 +109,13 @@ impl Node {
 fn config() -> io::Result<Config> {
     let mut fields = serde_json::to_value(Config::default())?;
     for (name, value) in fields.as_object_mut().unwrap() {
-        // openraft has durations as numbers of milliseconds.
-        let is_duration = name.contains("timeout") || name.contains("interval");
-        *value = match value.as_u64() {
-            Some(default) if is_duration => {
-                (wire::duration(name, Duration::from_millis(default)).as_millis() as u64).into()
-            }
-            _ => setting(name, value.take()),
-        };
+        *value = setting(name, value.take());
     }
     serde_json::from_value::<Config>(fields)?.validate().map_err(io::Error::other)
 }
 
-async fn serve() -> io::Result<()> {
-    let [_, id, servers] = &env::args().collect::<Vec<_>>()[..] else { panic!("expected an id and all servers") };
-    let (id, servers) = (id.parse().expect("an id"), wire::resolve(servers));
+pub async fn serve(id: u64) -> io::Result<()> {
+    let servers = wire::addresses();
     let (wal, machine) = (wal::Wal::open()?, Machine::open()?);
     let raft = api::Raft::new(id, Arc::new(config()?), Network(servers.clone()), wal, machine.clone()).await;
     let node = &*Box::leak(Box::new(Node { raft: raft.map_err(io::Error::other)?, machine, servers }));
@@ -146,8 +128,4 @@ async fn serve() -> io::Result<()> {
         end = node.watch() => end,
         _ = terminate.recv() => node.raft.shutdown().await.map_err(io::Error::other),
     }
-}
-
-fn main() -> io::Result<()> {
-    wire::run(serve())
 }

@@ -7,10 +7,12 @@ use std::io::{self, Write};
 use std::ops::RangeBounds;
 use std::sync::{Arc, Mutex, MutexGuard, mpsc};
 
+use seedbed_test::emit;
 use serde::{Deserialize, Serialize};
-use wire::{json, log, setting};
+use wire::{json, setting};
 
 use crate::api::{Entry, LogId, Vote};
+use crate::events::Event;
 
 pub fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
@@ -92,7 +94,8 @@ impl Wal {
         state.opens += 1;
         let (head, (queue, queued)) = (json(&state), mpsc::channel());
         let file = replace("wal", &format!("{head}\n"))?;
-        log!("recovered term {}", state.vote.map_or(0, |vote| vote.leader_id.term));
+        emit(Event::Started);
+        emit(Event::Term(state.vote.map_or(0, |vote| vote.leader_id.term)));
         std::thread::spawn(move || write(file, hash(head), queued));
         Ok(Wal { state: Arc::new(state.into()), queue })
     }
@@ -104,19 +107,18 @@ impl Wal {
     fn submit(&self, change: Change, done: Done) {
         let mut state = self.state();
         match &change {
-            Change::Truncate(index) if state.entries.contains_key(index) => log!("truncated from {index}"),
-            Change::Purge(id) => log!("purged to {id}"),
+            Change::Truncate(index) if state.entries.contains_key(index) => println!("truncated from {index}"),
+            Change::Purge(id) => println!("purged to {id}"),
             _ => {}
         }
         self.queue.send((json(&change), done)).unwrap();
         state.apply(change);
     }
 
-    /// It logs only durable entries: a restarted leader may reuse the id of one that no disk has.
+    /// It reports only durable entries: a restarted leader may reuse the id of one that no disk has.
     pub fn append_then(&self, entries: Vec<Entry>, done: impl FnOnce(io::Result<()>) + Send + 'static) {
-        let line = |new: &Entry| format!("appended {} with {}\n", new.log_id, hash(json(&new.payload)));
-        let lines: String = entries.iter().map(line).collect();
-        self.submit(Change::Append(entries), Box::new(move |result| done(result.map(|()| eprint!("{lines}")))));
+        let appended = Event::Appended(entries.iter().map(|new| (new.log_id, hash(json(&new.payload)))).collect());
+        self.submit(Change::Append(entries), Box::new(move |result| done(result.map(|()| emit(appended)))));
     }
 
     pub async fn save(&self, change: Change) -> io::Result<()> {
@@ -126,7 +128,7 @@ impl Wal {
     }
 
     pub async fn vote(&self, vote: Vote) -> io::Result<()> {
-        self.save(Change::Vote(vote)).await.map(|()| log!("saved term {}: {vote}", vote.leader_id.term))
+        self.save(Change::Vote(vote)).await.map(|()| emit(Event::Term(vote.leader_id.term)))
     }
 
     pub async fn commit(&self, id: Option<LogId>) -> io::Result<()> {

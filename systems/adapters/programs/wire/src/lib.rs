@@ -1,30 +1,53 @@
-//! What the cluster adapters share: requests and replies as lines of JSON over TCP, settings, and a log.
+//! What the cluster tests share: requests and replies as lines of JSON over TCP, and drawn settings.
 
-use std::{env, io, time::Duration};
+use std::hash::{BuildHasher, RandomState};
+use std::net::ToSocketAddrs;
+use std::{io, sync::OnceLock, time::Duration};
 
+use seedbed_test::{Cluster, Node};
 use serde::{Serialize, de::DeserializeOwned};
+use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Builder;
 
-/// As `eprintln!`, but with one `write`, so that a crash leaves no half line.
-#[macro_export]
-macro_rules! log {
-    ($($arguments:tt)*) => { eprint!("{}", format!($($arguments)*) + "\n") };
-}
+/// The test and all its nodes have the same settings.
+static SETTINGS: OnceLock<Value> = OnceLock::new();
 
-/// A variable of the environment, in JSON.
 pub fn setting<T: DeserializeOwned>(name: &str, default: T) -> T {
-    env::var(name).map_or(default, |text| serde_json::from_str(&text).expect(name))
+    SETTINGS.wait().get(name).map_or(default, |value| T::deserialize(value).expect(name))
 }
 
-/// A variable of the environment that is a duration with its unit, such as `50ms`.
-pub fn duration(name: &str, default: Duration) -> Duration {
-    env::var(name).map_or(default, |text| humantime::parse_duration(&text).expect(name))
+/// A setting that is a duration with its unit, such as `50ms`.
+pub fn duration(name: &str, default: &str) -> Duration {
+    humantime::parse_duration(&setting(name, default.to_owned())).expect(name)
 }
 
-/// Runs a future on the calling thread, with as many further workers as the setting `workers` says.
-pub fn run<T>(future: impl Future<Output = T>) -> T {
+/// A generator that depends on the seed of the run. By default, fastrand's depends on the clock.
+pub fn rng() -> fastrand::Rng {
+    fastrand::Rng::with_seed(RandomState::new().hash_one(0))
+}
+
+pub fn one_of<T, const N: usize>(choices: [T; N]) -> T {
+    rng().choice(choices).unwrap()
+}
+
+/// Starts as many nodes as the setting `servers` says. Each gets its index and the settings.
+pub fn start(cluster: &Cluster, settings: Value, main: fn((usize, Value)) -> io::Result<()>) -> Vec<Node> {
+    println!("{settings}");
+    SETTINGS.set(settings.clone()).unwrap();
+    cluster.nodes((0..setting("servers", 3)).map(|id| (format!("n{id}"), (id, settings.clone()))), main)
+}
+
+/// The addresses of these nodes, in numbers: tokio would start a thread to resolve a name.
+pub fn addresses() -> Vec<String> {
+    let address = |id| (format!("n{id}"), 7000).to_socket_addrs().unwrap().next().unwrap().to_string();
+    (0..setting("servers", 3)).map(address).collect()
+}
+
+/// Runs a node on the calling thread, with as many further workers as the setting `workers` says.
+pub fn run<T>(settings: Value, future: impl Future<Output = T>) -> T {
+    SETTINGS.set(settings).unwrap();
     let workers = setting("workers", 0);
     let mut builder = if workers == 0 { Builder::new_current_thread() } else { Builder::new_multi_thread() };
     builder.worker_threads(workers.max(1)).enable_all().build().unwrap().block_on(future)
@@ -55,7 +78,7 @@ where
     F: Future<Output = Option<String>> + Send,
 {
     let listener = TcpListener::bind(address).await?;
-    log!("listening");
+
     loop {
         let mut connection = Connection(BufReader::new(listener.accept().await?.0));
         tokio::spawn(async move {
@@ -90,10 +113,4 @@ impl Peer {
         };
         tokio::time::timeout(limit, exchange).await?
     }
-}
-
-/// The addresses of a list of `HOST:PORT` with commas, in numbers: tokio would start a thread to resolve a name.
-pub fn resolve(list: &str) -> Vec<String> {
-    let first = |name| std::net::ToSocketAddrs::to_socket_addrs(name).expect(name).next().expect(name);
-    list.split(',').map(|name| first(name).to_string()).collect()
 }

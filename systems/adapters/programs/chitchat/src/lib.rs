@@ -1,0 +1,72 @@
+//! Cluster tests of chitchat. `tools/book/findings/projects/chitchat.md` explains the one that fails.
+
+#![cfg(test)]
+
+mod client;
+mod member;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use seedbed_test::{Cluster, Link, Node, Swarm, cluster};
+use serde_json::{Value, json};
+use wire::one_of;
+
+use client::{UNDELETED, Wrong, settle, work};
+
+fn start(cluster: &Cluster, settings: Value) -> Vec<Node> {
+    wire::start(cluster, settings, |(id, settings)| wire::run(settings, member::serve(id)))
+}
+
+#[cluster(seeds = 20)]
+async fn members_agree_after_a_swarm(cluster: Cluster) -> Result<(), Wrong> {
+    let settings = json!({
+        "servers": one_of([2, 3, 4, 5]),
+        "workers": one_of([0, 0, 0, 2]),
+        "gossip_interval": "300ms",
+        "seeds": one_of([1, 2, 5]),
+        "phi": one_of([4, 8]),
+        "window": one_of([10, 1000]),
+        "dead_grace": one_of(["4s", "8s"]),
+        "tombstone_grace": one_of(["300ms", "1s", "4s"]),
+        "protocol": one_of([0, 1]),
+        "catch_up": one_of([false, false, true]),
+        // With padding, a state takes several datagrams.
+        "padding": one_of([0, 0, 25_000]),
+        "keys": one_of([2, 8]),
+        "ttl": one_of([false, true]),
+        "think": one_of(["200ms", "800ms"]),
+    });
+    start(&cluster, settings);
+    static WAS_RESET: AtomicBool = AtomicBool::new(false);
+    cluster.invariant(|_, event| _ = WAS_RESET.fetch_or(matches!(event, member::Event::Reset), Ordering::Relaxed));
+
+    // Wall clocks must not step back, because they supply the generation of a restarted member.
+    let swarm = cluster.swarm(Swarm::new().timeout(Duration::from_secs(2)).drift_ppm(100_000).slow_disks(false));
+    let during_faults = work(15).await;
+    swarm.heal();
+    match during_faults.and(settle(40).await) {
+        // This is the known bug, which the next test shows.
+        Err((UNDELETED, _)) if WAS_RESET.load(Ordering::Relaxed) => Ok(()),
+        result => result,
+    }
+}
+
+#[cluster(seeds = 40)]
+#[ignore = "fails with: a deleted key has come back"]
+async fn deleted_key(cluster: Cluster) -> Result<(), Wrong> {
+    // With padding a reset takes several datagrams, which makes the bug likelier.
+    let settings = json!({
+        "tombstone_grace": "300ms", "dead_grace": "100s", "seeds": 3, "padding": 45_000, "keys": 12, "ttl": false,
+    });
+    let [owner, reset, stale] = start(&cluster, settings)[..] else { unreachable!() };
+    work(2).await?;
+
+    // One member is reset over a slow link, while the other still has the old keys.
+    cluster.lasting(Duration::from_millis(1500)).partition(owner, reset);
+    let faults = cluster.lasting(Duration::from_secs(4));
+    faults.partition(owner, stale);
+    faults.link(owner, reset, Link::new().latency(Duration::from_millis(300)));
+    work(1).await?;
+    settle(9).await
+}
