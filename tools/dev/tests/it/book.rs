@@ -8,7 +8,7 @@
 //! | `console shop`, in the README | is run after the page of the shop |
 //! | `toml`, `c` | is written to the file that its first line names, for later commands |
 //! | `console installed`, and a file such as `go installed` | the same, but only by an ignored test, in an empty directory |
-//! | `rust` | is an excerpt of the template of `dst new system`, or of the example programs |
+//! | `rust` | is an excerpt of the template of `dst new system`, of an example program, or of a cluster test |
 //! | `yaml` | is an excerpt of its nightly workflow |
 //! | `text` | is a diagram |
 //! | `sh` | takes too long as it is: [`crate::examples`] runs it with fewer seeds |
@@ -251,7 +251,9 @@ fn check_page(text: &str) -> usize {
             (kind @ ("rust" | "yaml"), body) => {
                 let file = match kind {
                     "rust" if body.contains("Program::") => "tools/dst/examples/ticking.rs",
-                    "rust" if body.contains("Forgetful") => "sim/seedbed/examples/register.rs",
+                    "rust" if body.contains("#[cluster]") => "tools/book/tutorial/rust-service.md",
+                    "rust" if body.contains("Trigger::") => "sim/cluster/tests/it/faults.rs",
+                    "rust" if text.starts_with("# Writing cluster tests") => "sim/cluster/tests/it/nodes.rs",
                     "rust" => "tools/dst/template/main.rs",
                     _ => "tools/dst/template/nightly.yml",
                 };
@@ -271,6 +273,8 @@ struct Shell {
     directory: PathBuf,
     /// Shell commands that precede each command of the page.
     prelude: String,
+    /// The value of `SCENARIO`.
+    scenario: String,
     /// The value of `SEED`.
     seed: String,
     /// The value of `TIME`.
@@ -299,7 +303,15 @@ impl Shell {
         let installed = std::env::var_os("DST_INSTALLED").map_or_else(|| example("installed"), PathBuf::from);
         symlink(installed, bin.path().join("dst")).unwrap();
         let directory = directory.to_owned();
-        Shell { directory, prelude, seed: String::new(), time: String::new(), normalize: str::to_owned, bin }
+        Shell {
+            directory,
+            prelude,
+            scenario: String::new(),
+            seed: String::new(),
+            time: String::new(),
+            normalize: str::to_owned,
+            bin,
+        }
     }
 
     /// A shell in which `cargo dst` and `target/debug/dst` start the program of this package.
@@ -347,6 +359,7 @@ impl Shell {
         }
         let line = command.replace("target/debug/dst", "\"$0\"").replace(" SEED", &format!(" {}", self.seed));
         let line = line.replace("--path ", &format!("--path {}/", root().display()));
+        let line = line.replace(" SCENARIO ", &format!(" {} ", self.scenario));
         let line = line.replace(" TIME ", &format!(" {} ", self.time));
         let script = format!("PATH='{}':$PATH; {}{line} 2>&1", self.bin.path().display(), self.prelude);
         let mut shell = Command::new("sh");
@@ -359,7 +372,12 @@ impl Shell {
             |line: &str| line.trim_start_matches("test result: ").trim_start_matches("STILL ").starts_with("FAIL");
         let fails = shown.lines().any(is_failure) && !command.contains("dst explain ");
         let is_other_run = shown.contains("NOT THE SAME RUN");
-        let code = if is_other_run && !fails { 4 } else { i32::from(fails) };
+        let code = match fails {
+            true if command.starts_with("cargo test") => 101,
+            true => 1,
+            false if is_other_run => 4,
+            false => 0,
+        };
         assert_eq!(output.status.code(), Some(code), "the exit code of `{command}`\n{printed}");
         // Line numbers change with every edit of the system, and the alignment changes with them.
         let of_gdb = |line: &str| line.replace(|c: char| c.is_ascii_digit() || c == ' ', "");
@@ -368,11 +386,12 @@ impl Shell {
         if command.contains("dst new scenario ") {
             self.fix_dates();
         }
-        let name = Regex::new(r"dst replay \S+ (\d+@\w+)").unwrap();
+        let name = Regex::new(r"dst replay (\S+) (\d+@\w+)").unwrap();
         // A sweep may find several bugs, and the page goes on with the one that it shows.
         let mut shown_first = matched.into_iter().chain(printed.lines());
         if let Some(found) = shown_first.find_map(|line| name.captures(line)) {
-            self.seed = found[1].to_owned();
+            self.scenario = found[1].to_owned();
+            self.seed = found[2].to_owned();
         }
         if let Some((_, rest)) = printed.lines().find_map(|line| line.strip_prefix("FAIL ")?.split_once(" at ")) {
             self.time = rest.split([':', ' ']).next().unwrap().to_owned();
