@@ -1,6 +1,7 @@
 //! The test of a scenario file.
 
 use std::cell::RefCell;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -14,6 +15,9 @@ use crate::run::{run, validate};
 use crate::scenario::{Draft, Plan, Presets, Scenario, Source};
 use crate::system::DynSystem;
 use crate::tally::{Consequence, Expectations, Extent, Obligations, Shortfall, Tally, rated_failures};
+
+/// The seeds that a saved run gets if it has changed. A sweep gives it as many.
+const FURTHER_SEEDS: RangeInclusive<u64> = 0..=19;
 
 impl Test {
     /// Runs the scenario `file` with the system that it specifies, which must be among `systems`. `home` is the
@@ -67,12 +71,19 @@ impl Test {
             }
             Err(error) => Ran::error(error),
         };
-        let Some(failed) = first_failure(seeds, &run_seed) else {
-            let extent = if saved_run.is_some() { Extent::OneRun } else { Extent::Seeds };
-            return sums.borrow().judge(file, &plan, extent);
+        let mut failed = first_failure(seeds, &run_seed);
+        let mut extent = if saved_run.is_some() { Extent::OneRun } else { Extent::Seeds };
+        // A saved run that has changed may have missed its bug.
+        let recorded = saved_run.and_then(|replay| replay.digest.as_ref());
+        if failed.is_none() && recorded.is_some_and(|digest| *digest != sums.borrow().last_digest) {
+            failed = first_failure(FURTHER_SEEDS, &run_seed);
+            extent = Extent::Seeds;
+        }
+        let Some(failed) = failed else { return sums.borrow().judge(file, &plan, extent) };
+        let (with, seed) = match extent {
+            Extent::OneRun => Default::default(),
+            _ => (" with seed", format!(" {}", failed.seed)),
         };
-        let (with, seed) =
-            if saved_run.is_some() { Default::default() } else { (" with seed", format!(" {}", failed.seed)) };
         let mut text = format!("FAIL {file}{with}{seed}: {}\n\nrepeat:  {}", failed.why, self.command(&failed, false));
         if failed.is_repeatable {
             for command in ["replay", "shrink", "explain"] {
@@ -88,6 +99,7 @@ impl Test {
 struct Sums {
     runs: u64,
     last_seed: Option<u64>,
+    last_digest: String,
     counters: Counters,
     obligations: Obligations,
 }
@@ -99,6 +111,7 @@ impl Sums {
             return;
         }
         self.last_seed = Some(report.seed);
+        self.last_digest.clone_from(&report.digest);
         self.runs += 1;
         self.obligations.add(&report.obligations);
         for (name, count) in report.counters.iter().chain(&rated_failures(&plan.expect, report)) {

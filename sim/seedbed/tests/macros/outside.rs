@@ -141,3 +141,11 @@ fn a_directory_that_is_gone_is_no_pass() {
     let printed = run("CARGO_MANIFEST_DIR=/nowhere cargo test subjects::scenario::", 101);
     assert!(printed.contains("0 passed; 3 failed"), "{printed}");
 }
+
+#[test]
+fn a_saved_run_that_has_changed_gets_further_seeds() {
+    let idle_fault = "[[fault]]\nat = '1s'\nfor = '1s'\ndo.disk_stall = 'server'";
+    let printed =
+        with_new_file("new.toml", &format!("{CALM}{idle_fault}\n[replay]\nseed = 99\ndigest = ''"), "cargo test", 101);
+    assert!(printed.contains("never took effect in 21 attempts"), "{printed}");
+}
