@@ -187,6 +187,7 @@ impl Injector {
             attempts.made += 1;
             attempts.effective += 1;
             rule.injected += 1;
+            rule.origin.note_injected(fault.name());
             rule.involved.victims = budget::disabled_by(&fault);
             if firing.is_none() {
                 rule.fired += 1;

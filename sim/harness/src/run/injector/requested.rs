@@ -13,7 +13,23 @@ use super::log::summarize;
 use super::{Injector, Origin, Rule, watch_of};
 use crate::scenario::Plan;
 use crate::scenario::roster::Roster;
-use crate::system::NodeSpec;
+use crate::system::{NodeSpec, ObligationKind, note_attempts, note_effects};
+
+/// The name under which the faults of swarms and files are counted.
+const DRAWN: &str = "swarm";
+
+impl Origin {
+    /// Counts a fault of a cluster test by its kind, which, unlike its line, stays the same when the test is edited.
+    pub(super) fn note_injected(self, kind: &str) {
+        let name = match self {
+            Origin::Scenario => return,
+            Origin::Call => kind,
+            Origin::Draws(_) => DRAWN,
+        };
+        note_attempts(ObligationKind::Fault, name, 1);
+        note_effects(ObligationKind::Fault, name, 1);
+    }
+}
 
 impl Injector {
     /// All nodes so far.
@@ -30,6 +46,8 @@ impl Injector {
         if origin != Origin::Call {
             self.max_down.replace(plan.run.max_down.clone());
             self.set_nodes(self.nodes(), plan.run.zones);
+            // It may never fire, or may even have drawn no rule.
+            note_attempts(ObligationKind::Fault, DRAWN, 1);
         }
 
         let mut state = self.state.borrow_mut();
