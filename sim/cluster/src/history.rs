@@ -14,7 +14,7 @@ use crate::channel;
 pub enum Model {
     /// A value for each key, at first `None`: `read`, `write`, `cas`.
     Register,
-    /// A string for each key, at first empty: the functions `get`, `put` and `append`.
+    /// A string for each key, at first empty: `get`, `put`, and the function `append`.
     Kv,
     /// A number for each key: `read`, and the function `add`.
     Counter,
@@ -90,6 +90,16 @@ impl History {
     /// Begins a write, whose result is `()`.
     pub fn write(self, key: impl Serialize, value: impl Serialize) -> Operation {
         self.invoke("write", key, value)
+    }
+
+    /// Begins a read of [`Model::Kv`], whose result is the string.
+    pub fn get(self, key: impl Serialize) -> Operation {
+        self.invoke("get", key, ())
+    }
+
+    /// Begins a write of [`Model::Kv`], whose result is `()`.
+    pub fn put(self, key: impl Serialize, value: &str) -> Operation {
+        self.invoke("put", key, value)
     }
 
     /// Begins a compare-and-set, whose result is whether it has found the old value.

@@ -13,14 +13,25 @@ const FLAG: &str = "--cluster-test";
 const INSTALL: &str =
     concat!("RUSTFLAGS='--cfg madsim' cargo install --locked seedbed-cli@", env!("CARGO_PKG_VERSION"));
 
-#[track_caller]
 pub(crate) fn run(test: &Test) {
-    if let Err(report) = simulate(test) {
-        panic!("{report}");
+    match simulate(test) {
+        Ok(output) => print!("{output}"),
+        Err(report) => {
+            println!("{report}");
+            // A panic would add its own place and backtrace, which say nothing about the failure.
+            std::panic::resume_unwind(Box::new(report));
+        }
     }
 }
 
-fn simulate(test: &Test) -> Result<(), String> {
+/// Whether the user has asked for the output of a passing test, which takes another run. nextest always asks.
+fn shows_output() -> bool {
+    let is_asked =
+        env::args_os().any(|flag| flag == "--nocapture" || flag == "--no-capture" || flag == "--show-output");
+    is_asked && env::var_os("NEXTEST").is_none()
+}
+
+fn simulate(test: &Test) -> Result<String, String> {
     let (crate_name, name) = test.crate_and_name();
     let kind = match test {
         Test { is_binary: true, .. } => "bin",
@@ -35,6 +46,7 @@ fn simulate(test: &Test) -> Result<(), String> {
         "crate_name": crate_name,
         "features": test.features,
         "name": name,
+        "shows_output": shows_output(),
     });
 
     let dst = env::var_os("DST").filter(|path| !path.is_empty()).unwrap_or("dst".into());
@@ -49,7 +61,7 @@ fn simulate(test: &Test) -> Result<(), String> {
     let report = String::from_utf8_lossy(&output.stdout);
     let errors = String::from_utf8_lossy(&output.stderr);
     match output.status.code() {
-        Some(0) => Ok(()),
+        Some(0) => Ok(report.into_owned()),
         Some(1 | 4) if !report.is_empty() => Err(report.into_owned()),
         Some(2) if errors.contains(FLAG) => Err(format!("the test needs another version of `dst`; {help}")),
         _ => Err(format!("`dst` has ended with {}\n{report}{errors}", output.status)),

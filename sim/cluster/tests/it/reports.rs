@@ -30,6 +30,7 @@ mod subjects {
         fn loses_too_much(cluster, a) { cluster.link(a, a, Link::new().loss(2.0)); }
         fn misses_its_trigger(cluster, a) { cluster.when(Trigger::sent("never")).kill(a); }
         fn has_a_panic(cluster, a) { _ = ask(a, "panic") }
+        fn has_an_idle_swarm(cluster, _a) { cluster.swarm(Swarm::new()).heal() }
         fn has_no_event(cluster, _a) { cluster.invariant(|_, _: u64| {}) }
         fn waits_in_vain(cluster, _a) { cluster.blocking_wait_for(|_, _: &u64| true); }
         fn has_no_success(cluster, _a) { History::new(Model::Register).write("k", 1).fail() }
@@ -92,7 +93,8 @@ fn a_failure_has_the_assertion_the_output_of_the_nodes_and_a_line_that_replays()
     assert_has(&log, &[&format!("digest {}", run.split_once('@').unwrap().1)]);
     assert_has(&dst(&format!("replay {run} --node b"), 2), &["there is no node `b`"]);
 
-    let time = log.lines().find(|line| line.contains("stdout: got")).unwrap().split_whitespace().next().unwrap();
+    assert_has(&log, &["stdout: got count"]);
+    let time = log.lines().find_map(|line| line.strip_prefix("FAIL test:failed at ")).unwrap();
     assert_has(&dst(&format!("replay {run} --break-at {time} --node a"), 1), &["stacks of a", "serve"]);
     assert_has(&dst(&format!("replay {run} --break-at {time} --node a -- uname -sn"), 1), &["Linux a\n"]);
     assert_has(&dst(&format!("explain {run} --text"), 0), &["as planned"]);
@@ -117,6 +119,7 @@ fn what_has_not_held_or_not_happened_is_no_pass() {
     for (subject, error) in [
         ("has_a_panic", "as asked"),
         ("breaks_an_invariant", "fails for u64 3 of a: too large"),
+        ("has_an_idle_swarm", "injected no fault"),
         ("has_no_event", "was never evaluated"),
         ("misses_its_trigger", "has not happened"),
         ("waits_in_vain", "have emitted 0 of `u64`"),
@@ -136,6 +139,7 @@ fn the_faults_of_a_swarm_are_frozen_shrunk_and_explained() {
     assert!(!dst(&format!("replay {file}"), 1).contains("NOT THE SAME RUN"));
 
     dst(&format!("shrink {run} --shrink-runs 60 --force -o {file}"), 0);
+    assert_has(&std::fs::read_to_string(file).unwrap(), &["quiet = ", r#"faults = ["swarm"]"#]);
     let faults = |replay: &str| replay.matches("s swarm-").count();
     let left = faults(&dst(&format!("replay {file}"), 1));
     assert!(0 < left && left < faults(&whole), "{left}\n{whole}");
@@ -149,4 +153,11 @@ fn a_missing_or_incompatible_dst_is_named_with_its_remedy() {
     assert_has(&failure_of("asserts", &[("DST", "ls")]), &["another version", "cargo install"]);
     assert_has(&dst("test --cluster-test 0:{}", 2), &["--cluster-test", "the test has version 0"]);
     assert_has(&failure_of("asserts", &[("DST_SEED", "x")]), &["DST_SEED is `x`"]);
+}
+
+#[test]
+fn the_output_of_a_passing_test_is_shown_on_request() {
+    let mut test = Command::new(env::current_exe().unwrap());
+    test.args(["--nocapture", "statics_die"]).env_remove("NEXTEST");
+    assert_has(&output(&mut test, 0), &["got sync"]);
 }

@@ -5,6 +5,7 @@
 //! | `failing` | a failing run, from which the searches start |
 //! | `shrink` | the smallest scenario that still has the failure |
 //! | `retest`, `rate` | whether a failure still occurs, and how many seeds it takes to tell |
+//! | `work` | the cost of a run of a test, and whether its deadlock is only presumed |
 //! | `nearest` | the passing run that differs least from the failing one |
 //! | `likelihood` | when the failure became inevitable |
 //! | `file_systems` | the file systems on which the failure still occurs |
@@ -19,3 +20,5 @@ pub(crate) mod nearest;
 pub(crate) mod rate;
 pub(crate) mod retest;
 pub(crate) mod shrink;
+
+pub(crate) mod work;

@@ -15,12 +15,13 @@ use seedbed::{Outcome, Report};
 
 use crate::analysis::rate::MIN_SEEDS;
 use crate::analysis::shrink::passes::firings;
+use crate::analysis::work::is_presumed_deadlock;
 use crate::base::exit::BadScenarios;
 use crate::base::observer::Observer;
 use crate::base::text::count;
 use crate::catalog::registry::Registry;
-use crate::catalog::saved;
 use crate::catalog::scenarios::{self, Loaded};
+use crate::catalog::{programs, saved};
 use crate::exec::batch::Batch;
 use crate::exec::subject::Subject;
 use crate::exec::worker::{Run, death};
@@ -196,6 +197,9 @@ impl<'a> Evidence<'a> {
         match (self.goal, report.outcome) {
             (Goal::OneBug, _) if shows(self.bug, &report) => self.failing = Some(report),
             (Goal::OneBug, _) if is_other || report.declared.is_some() => self.failed_otherwise += 1,
+            // The test may only have waited for a long job.
+            (_, Outcome::Fail)
+                if is_presumed_deadlock(&report) && report.system == programs::TEST && !shows(self.bug, &report) => {}
             (_, Outcome::Fail) => self.failing = Some(report),
             (_, Outcome::Pass) => {
                 self.passed += 1;
@@ -230,6 +234,10 @@ impl<'a> Evidence<'a> {
         }
         if self.evaluations == Some(0) {
             return Some(format!("the check that has found the bug was evaluated in none of {runs}"));
+        }
+        // A frozen run lists every fault that was injected, including those that hit nothing even then.
+        if self.bug.frozen.is_some() && self.bug.faults.is_empty() && !self.effective.is_empty() {
+            return None;
         }
         let silent = self.required.iter().find(|fault| !self.effective.contains_key(*fault))?;
         Some(format!("the fault `{silent}` took effect in none of {runs}; adapt its trigger to the changed code"))

@@ -47,7 +47,7 @@ pub(crate) struct RetestArgs {
     #[command(flatten)]
     planted: Planted,
     /// Disable the planted bugs that a saved run lists, which stands for their fix
-    #[arg(long, conflicts_with = "names")]
+    #[arg(long, conflicts_with = "planted")]
     no_planted: bool,
     /// Stop starting new runs after this much real time; the answer is then inconclusive
     #[arg(long = "for", value_name = "DURATION", value_parser = flags::timeout, default_value = "10m")]

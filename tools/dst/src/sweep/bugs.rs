@@ -324,7 +324,8 @@ mod tests {
                 "scenario": 0, "seed": seed, "events": 0, "digest": "", "kind": HANG, "signature": "", "at_ns": 0,
                 "explanation": "", "replay": "", "record": { "seed": 0 },
             });
-            let bug = json!({ "count": 1, "scenarios": { "0": 1 }, "best": best, "examples": [[seed, 0]] });
+            let bug =
+                json!({ "count": 1, "faults": {}, "scenarios": { "0": 1 }, "best": best, "examples": [[seed, 0]] });
             bugs.insert(key.clone(), from_value(bug).unwrap());
         }
         for seed in 0..3 {

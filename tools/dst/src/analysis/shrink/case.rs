@@ -8,6 +8,7 @@ use seedbed::{FailureKind, Phase};
 use toml::{Table, Value};
 
 use super::observations::Observations;
+use super::passes::firings;
 use super::values::{drop_defaults, edited, unwrap_singletons};
 use crate::base::text::count;
 use crate::catalog::registry::Entry;
@@ -115,7 +116,7 @@ impl Case {
     pub(crate) fn size(&self) -> String {
         match &self.file.preemptions {
             Some(listed) => count(listed.len() as u64, "preemption"),
-            None => count(self.file.faults.len() as u64, "fault"),
+            None => count((self.file.faults.len() + firings::listed(&self.file).len()) as u64, "fault"),
         }
     }
 

@@ -23,6 +23,7 @@ pub(super) struct ClusterTest {
     crate_name: String,
     features: String,
     name: String,
+    shows_output: bool,
 }
 
 impl ClusterTest {
@@ -54,7 +55,7 @@ impl ClusterTest {
             style: Box::new(NestedStyle),
             time_limit: DEFAULT_TIME_LIMIT,
             only_lists: false,
-            shows_output: false,
+            shows_output: self.shows_output,
             stop: Stop::AfterTest,
             omits_doctests: false,
             help_if_none: "a run does not count if none of its recorded reads, or none of its writes, has succeeded",

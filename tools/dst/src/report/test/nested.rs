@@ -4,7 +4,9 @@ use super::{Results, Style, describe_bugs};
 use crate::sweep::test::suite::Suite;
 use crate::sweep::test::trial::{TestStatus, Tried};
 
-/// Only the reason for which the test has not passed.
+const NEXT_STEPS: &str = "`shrink` in place of `replay` removes needless faults, and `explain` shows what happened\n";
+
+/// Only the reason for which the test has not passed, or its output if that was asked for.
 pub(crate) struct NestedStyle;
 
 impl Style for NestedStyle {
@@ -18,9 +20,9 @@ impl Style for NestedStyle {
 
     fn line(&self, test: &Tried) -> String {
         match &test.status {
-            TestStatus::Failed { bugs, .. } => describe_bugs(test, bugs),
+            TestStatus::Failed { bugs, .. } => describe_bugs(test, bugs) + NEXT_STEPS,
             TestStatus::Unknown(why) => format!("the test has no verdict: {why}\n"),
-            TestStatus::Passed | TestStatus::Ignored | TestStatus::NoHarness => String::new(),
+            TestStatus::Passed | TestStatus::Ignored | TestStatus::NoHarness => test.output.clone(),
         }
     }
 

@@ -245,7 +245,7 @@ mod tests {
             "scenario": 0, "seed": 0, "events": 0, "digest": "", "kind": "Runaway", "signature": "", "at_ns": 0,
             "explanation": "", "replay": "", "record": { "seed": 0 },
         });
-        let bug = json!({ "count": 1, "scenarios": {}, "best": best, "examples": [] });
+        let bug = json!({ "count": 1, "faults": {}, "scenarios": {}, "best": best, "examples": [] });
         let mut totals = Totals { counts: Counts { runs, ..Counts::default() }, ..Totals::default() };
         totals.bugs.by_identity.extend(has_bug.then(|| (Default::default(), from_value(bug).unwrap())));
         totals

@@ -10,9 +10,10 @@ use seedbed::scenario::Replay;
 use seedbed::{Failure, Report, Time};
 
 use super::culprits;
-use super::findings::{Findings, failure_of, has_bug, has_stall, is_presumed_deadlock};
+use super::findings::{Findings, failure_of, has_bug, has_stall};
 use super::suite::{Case, STALL};
 use super::trial::Trial;
+use crate::analysis::work::is_presumed_deadlock;
 use crate::base::files;
 use crate::base::observer::Observer;
 use crate::base::output::{self, Destination};

@@ -1,18 +1,18 @@
 //! Classifies and counts the runs of one test. The [`Findings`] decide whether the test gets more seeds, and finally
 //! its status.
 
+use std::collections::BTreeMap;
+
+use seedbed::system::ObligationKind;
 use seedbed::system::{Excuse, Excuses};
 use seedbed::{Failure, FailureKind, Outcome, Report};
 use toolchains::test::{is_test_leak, is_test_timeout};
 
-use super::suite::PATIENCE;
+use crate::analysis::work::{PATIENCE, is_presumed_deadlock, work};
+use crate::base::text::count;
 use crate::exec::worker::death;
 use crate::sweep::bugs::bugs_of;
 use crate::sweep::totals::add_excuses;
-
-/// The [`work`] that is charged for starting a run. It is low enough that a trivial test gets all default seeds even
-/// with the smallest budget.
-pub(super) const WORK_OF_START: u64 = 1_000;
 
 /// The runs of one test, by their results.
 #[derive(Default)]
@@ -36,6 +36,8 @@ pub(super) struct Findings {
     pub has_generated_code: bool,
     /// Whether any run has used a single-threaded tokio runtime.
     pub has_fixed_task_order: bool,
+    /// The faults that a cluster test has asked for, and whether each has happened in any run.
+    faults: BTreeMap<String, bool>,
     /// Whether a presumed deadlock has remained with a higher limit.
     pub is_deadlock_confirmed: bool,
     /// The reports of the seeds that failed.
@@ -73,6 +75,9 @@ impl Findings {
         self.has_drawn |= choices.has_drawn;
         self.has_generated_code |= choices.has_generated_code;
         self.has_fixed_task_order |= choices.has_fixed_task_order;
+        for fault in report.obligations.iter().filter(|it| it.kind == ObligationKind::Fault) {
+            *self.faults.entry(fault.name.clone()).or_default() |= fault.effects > 0;
+        }
         // No timeout of a test excuses a deadlock or a data race, so these count even if they need the stall.
         let kind = report.failure.as_ref().map(|failure| &failure.kind);
         let is_certain = kind.is_some_and(|kind| kind.is_deadlock() || kind.is_sanitizer_report());
@@ -126,6 +131,15 @@ impl Findings {
         self.has_died || self.unknown.is_some()
     }
 
+    /// Says so if a swarm or a scenario file of a cluster test has injected nothing in any run.
+    pub(super) fn why_untested(&self) -> Option<String> {
+        if self.faults.values().all(|has_happened| *has_happened) {
+            return None;
+        }
+        let seeds = count(self.runs as u64, "seed");
+        Some(format!("its swarm or scenario injected no fault with {seeds}; give it more time or more seeds"))
+    }
+
     /// Whether the simulator may be to blame for the failures. That is so if every run with a verdict has failed, each
     /// after a request that the simulator declined, even if that may have been only a probe.
     pub(super) fn may_be_unsupported(&self) -> bool {
@@ -133,12 +147,6 @@ impl Findings {
         let was_denied = |report: &Report| !report.programs.declined.is_empty() || !report.programs.probed.is_empty();
         all_failed && self.failed.iter().all(was_denied)
     }
-}
-
-/// A measure of the CPU time of a run that is the same on every host. It omits pure computation, which the simulator
-/// does not count.
-fn work(report: &Report) -> u64 {
-    WORK_OF_START + report.events + report.programs.breakpoint_hits
 }
 
 /// The first failure of a run that has one.
@@ -164,12 +172,6 @@ pub(super) fn has_failed(report: &Report) -> bool {
 /// Whether a thread was stalled in a run.
 pub(super) fn has_stall(report: &Report) -> bool {
     report.counters.contains_key("cpu.threads_stalled")
-}
-
-/// Whether a run may have been reported as a deadlock only because the test stayed blocked for [`PATIENCE`] while other
-/// threads ran. Such a test may just be waiting for a long job.
-pub(super) fn is_presumed_deadlock(report: &Report) -> bool {
-    report.failure.as_ref().is_some_and(|failure| failure.kind.is_deadlock()) && work(report) >= PATIENCE
 }
 
 /// Whether a run has failed because it reached a limit of virtual time.

@@ -14,6 +14,7 @@ use toml::{Table, toml};
 use toolchains::test::runner::Runner;
 use toolchains::test::{name_of_tests, places};
 
+use crate::analysis::work::PATIENCE;
 use crate::base::exit::BadScenarios;
 use crate::base::output::Kind;
 use crate::base::stop::Stop;
@@ -22,10 +23,6 @@ use crate::catalog::programs;
 
 /// The length of the stall that a third of the seeds draw. A loaded CI machine suspends a thread for that long.
 pub(super) const STALL: Time = Time::from_nanos(1_000_000_000);
-
-/// The work for which a test may stay blocked while other threads run, before it is presumed to be deadlocked. Work is
-/// counted in events and hits of breakpoints, and this much takes nearly a second of CPU time.
-pub(super) const PATIENCE: u64 = 200_000;
 
 /// The number of seeds that share the start of a command, if that is long. They also share what is drawn by then, such
 /// as Python's hash keys, so the default seeds still have ten samples of that.
@@ -135,7 +132,8 @@ impl<'a> Case<'a> {
             suite,
             tests,
             spin_loops: &[],
-            patience: Some(PATIENCE),
+            // The body of a cluster test often waits for its tasks throughout.
+            patience: (!suite.is_plain_build).then_some(PATIENCE),
             // A failure that needs a stall is only a warning, which `cargo test` would not show.
             stall: suite.is_plain_build.then_some(Time::ZERO),
             shares_start: false,
@@ -273,6 +271,8 @@ impl<'a> Case<'a> {
         // seeds, because its race detector finds most of the bugs that these breakpoints would. Rust needs none, since
         // its atomic loads and stores are counted.
         run.extend(match self.suite.runner {
+            // Breakpoints make a cluster test on tokio several times slower, so `cargo test` leaves them to `dst test`.
+            Runner::Cargo if self.suite.is_plain_build => toml! { breakpoints = 0 },
             Runner::Cargo => Table::new(),
             Runner::Go => toml! { memory_breakpoints = { one_of = [0, 0, 0.2, 1] } },
             // A long start is mostly that of an interpreter, whose threads switch only at these breakpoints.

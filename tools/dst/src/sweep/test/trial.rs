@@ -23,8 +23,9 @@ use toolchains::test::output::{OutputPart, OutputParts};
 use toolchains::test::runner::Runner;
 
 use super::blame::{Failed, save};
-use super::findings::{Findings, WORK_OF_START, failure_of, has_failed, has_stall, is_presumed_deadlock};
-use super::suite::{Case, PATIENCE, SEEDS_PER_START};
+use super::findings::{Findings, failure_of, has_failed, has_stall};
+use super::suite::{Case, SEEDS_PER_START};
+use crate::analysis::work::{PATIENCE, WORK_OF_START, is_presumed_deadlock};
 use crate::base::exit::{BadInput, BadScenarios};
 use crate::base::{output, text};
 use crate::catalog::registry::Registry;
@@ -238,7 +239,10 @@ impl<'a> Trial<'a> {
         let next = self.rest(&findings).start;
         let further = next..next.saturating_add(*RUNS_FOR_UNSUPPORTED.end() as u64);
         let unstalled = &self.task(case.without_stall())?;
-        self.run_while(unstalled, further, &mut findings, |findings| self.needs_more_evidence(findings))?;
+        // `cargo test` runs exactly the seeds that it was given.
+        if !case.suite.is_plain_build {
+            self.run_while(unstalled, further, &mut findings, |findings| self.needs_more_evidence(findings))?;
+        }
 
         // What was found beyond the limit repeats only without it, whereas a presumed deadlock needs the limit.
         if findings.excuses.contains_key(&Excuse::LongWait) {
@@ -497,7 +501,7 @@ impl<'a> Trial<'a> {
             None if self.batch.stop.is_interrupted() => {
                 TestStatus::Unknown(format!("interrupted after {}", text::count(findings.runs as u64, "seed")))
             }
-            None if findings.passed > 0 => TestStatus::Passed,
+            None if findings.passed > 0 => findings.why_untested().map_or(TestStatus::Passed, TestStatus::Unknown),
             None => TestStatus::Ignored,
         };
         Ok((status, warnings))

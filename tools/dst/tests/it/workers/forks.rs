@@ -204,8 +204,8 @@ fn searches_keep_their_workers_and_find_what_they_find_without_snapshots() {
             |out: String| fs::read_to_string(&small).inspect(|_| fs::remove_file(&small).unwrap()).unwrap_or(out);
         let found = result(ended.out);
         assert!(found.len() > 200);
-        // The paths that follow are relative to the working directory.
-        let without_paths = |text: &str| text.split("\nfrom = ").next().unwrap().to_owned();
+        // The first line and the last tables have paths from the working directory.
+        let without_paths = |text: &str| text.split("\nfrom = ").next().unwrap().split_once('\n').unwrap().1.to_owned();
         assert_eq!(without_paths(&found), without_paths(&result(crate::dst::dst(&line).out)));
     }
 }

@@ -26,6 +26,13 @@ pub(super) fn reset(case: &Case, context: &Context<'_>) -> Vec<Case> {
     // Nor more faults.
     all.retain(|simpler| simpler.file.run.get(firings::KEY) == case.file.run.get(firings::KEY));
 
+    // The defaults are too small for a test that no longer fails, and so runs to its end.
+    if context.entry.description.name == programs::TEST {
+        all.retain(|simpler| {
+            ["quiet", "event_budget"].iter().all(|key| simpler.file.run.get(*key) == case.file.run.get(*key))
+        });
+    }
+
     for (index, workload) in case.file.workloads.iter().enumerate() {
         if workload.restart {
             all.push(case.with(|file| file.workloads[index].restart = false));

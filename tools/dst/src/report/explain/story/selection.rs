@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedbed::trace::Kind;
+use toolchains::test::CLUSTER_BEGAN;
 use toolchains::test::suite::is_suite_failure;
 
 use super::application::Application;
@@ -38,8 +39,9 @@ pub(super) fn of(facts: &Facts<'_>, application: Option<&Application<'_>>) -> Ve
     if facts.is_of_test() {
         story.add(MAX_SENTENCES, logs::of_test(facts));
     } else if facts.run.report.system == programs::TEST {
-        // A cluster test.
-        story.add(6, steps::observed(facts));
+        // In a cluster test, any emitted event may be what a trigger, a wait or an invariant has seen.
+        let is_emitted = |name: &str| name != CLUSTER_BEGAN && !name.starts_with("sim.");
+        story.add(5, facts.events(|record| record.event().is_some_and(|it| is_emitted(&it.name))).map(|it| vec![it]));
         story.add(12, logs::of_test(facts));
         story.add(12, operations::exchanges(facts));
     } else if facts.run.has_programs() {
