@@ -36,7 +36,10 @@ fn project(script: &str, mount: &str) -> TempDir {
         "#
     );
     fs::write(directory.path().join("a.toml"), scenario).unwrap();
-    fs::copy("/bin/sh", directory.path().join("server")).unwrap();
+    let server = directory.path().join("server");
+    fs::copy("/bin/sh", &server).unwrap();
+    // Equal executables share one entry in the code coverage, which may have either name.
+    fs::write(&server, [fs::read(&server).unwrap(), vec![0]].concat()).unwrap();
     fs::create_dir(directory.path().join("app")).unwrap();
     fs::write(directory.path().join("app/word"), "good").unwrap();
     directory

@@ -235,9 +235,10 @@ fn a_flaky_test_is_replayed_shrunk_explained_and_rebuilt() {
     };
     assert_eq!((second_of("waiting"), second_of("was chosen")), (Some("0"), Some("90")), "{story}");
     module.edit("flaky/flaky_test.go", "t.Fatal", "t.Log");
-    module.dst(&replay, 0);
+    module.dst(&replay, 1);
+    assert_has(&module.dst(&format!("retest {scenario} {seed}"), 0), &["FIXED"]);
     module.edit("flaky/flaky_test.go", "TestExpects", "TestRenamed");
-    assert_has(&module.dst(&replay, 1), &["has no test `TestExpectsAnOrder`"]);
+    assert_has(&module.dst(&format!("{replay} --current-build"), 1), &["has no test `TestExpectsAnOrder`"]);
 }
 
 #[test]
