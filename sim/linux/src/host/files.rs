@@ -189,9 +189,9 @@ pub(crate) fn open(host: &Executables, path: &Path) -> io::Result<Option<File>> 
 ///
 /// A run asks the host once for each path, so a file that changes meanwhile stays as the run has first seen it.
 pub(crate) fn status(host: &Executables, path: &Path, links: Links) -> Result<Found, Errno> {
-    // Each run has a thread of its own.
-    thread_local!(static SEEN: RefCell<BTreeMap<(PathBuf, Links), Result<Found, Errno>>> = RefCell::default());
-    let key = (path.to_owned(), links);
+    // Each run has a thread of its own. Paths compare by components, which is far slower than comparing their bytes.
+    thread_local!(static SEEN: RefCell<BTreeMap<(OsString, Links), Result<Found, Errno>>> = RefCell::default());
+    let key = (path.as_os_str().to_owned(), links);
     if let Some(seen) = SEEN.with_borrow(|seen| seen.get(&key).cloned()) {
         return seen;
     }
