@@ -226,7 +226,7 @@ impl Injector {
     /// Disturbs the one message at which a [trigger](Injector::when) has fired.
     #[track_caller]
     pub fn message(&self, fault: MessageFault) -> Fault {
-        self.inject(json!({ "message": fault.name() }))
+        self.inject(json!({ "message": fault.value() }))
     }
 
     /// Fails the one system call at which [`Trigger::syscall_entry`] has fired, with an error such as `ENOSPC`.

@@ -118,7 +118,7 @@ settings! {
     }
 }
 
-/// What becomes of one message. On a TCP connection, only `Delay` and `Reset` are possible.
+/// What becomes of one message. A TCP connection neither drops nor duplicates one.
 #[derive(Clone, Copy, Debug)]
 pub enum MessageFault {
     /// It is lost.
@@ -131,16 +131,22 @@ pub enum MessageFault {
     DuplicateAfterBoot,
     /// Its connection is reset.
     Reset,
+    /// It is lost, and the end that has opened its connection reads the end of the stream.
+    Close,
+    /// As `Close`, but that end first reads an HTTP response with this status, from 400 to 599.
+    Status(u16),
 }
 
 impl MessageFault {
-    pub(crate) fn name(self) -> &'static str {
+    pub(crate) fn value(self) -> Value {
         match self {
-            MessageFault::Drop => "drop",
-            MessageFault::Delay => "delay",
-            MessageFault::Duplicate => "duplicate",
-            MessageFault::DuplicateAfterBoot => "duplicate_after_boot",
-            MessageFault::Reset => "reset",
+            MessageFault::Drop => "drop".into(),
+            MessageFault::Delay => "delay".into(),
+            MessageFault::Duplicate => "duplicate".into(),
+            MessageFault::DuplicateAfterBoot => "duplicate_after_boot".into(),
+            MessageFault::Reset => "reset".into(),
+            MessageFault::Close => "close".into(),
+            MessageFault::Status(status) => serde_json::json!({ "status": status }),
         }
     }
 }

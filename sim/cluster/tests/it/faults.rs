@@ -1,7 +1,7 @@
 //! Each fault has its effect, and no longer once it is healed.
 
-use std::io::Read;
-use std::net::{TcpStream, ToSocketAddrs};
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream, ToSocketAddrs};
 use std::thread::{sleep, spawn};
 use std::time::Instant;
 
@@ -162,4 +162,38 @@ fn a_delayed_fault_begins_later(cluster: Cluster) {
     assert!(ask(a, "emit 1").is_ok() && cluster.is_up(b));
     sleep(2 * SECOND);
     assert!(!cluster.is_up(a) && !cluster.is_up(b));
+}
+
+/// Answers each request of HTTP with the number of requests so far.
+fn count_requests() {
+    let mut count = 0;
+    for stream in TcpListener::bind("0.0.0.0:80").unwrap().incoming() {
+        let mut stream = stream.unwrap();
+        if stream.read(&mut [0; 100]).is_ok_and(|len| len > 0) {
+            count += 1;
+            sleep(SECOND);
+            _ = stream.write_all(format!("HTTP/1.0 200 OK\r\n\r\n{count}").as_bytes());
+            _ = stream.read_to_end(&mut Vec::new());
+        }
+    }
+}
+
+#[cluster]
+fn a_close_or_a_status_replaces_a_request_or_its_reply(cluster: Cluster) {
+    cluster.node("web", count_requests);
+    sleep(SECOND);
+    let get = || {
+        let mut stream = TcpStream::connect("web:80").unwrap();
+        stream.write_all(b"GET / HTTP/1.0\r\n\r\n").unwrap();
+        stream.shutdown(Shutdown::Write).unwrap();
+        std::io::read_to_string(stream).unwrap()
+    };
+    // Only a request whose reply is replaced has taken effect.
+    for (message, count) in [("^GET", "\n1"), ("^HTTP", "\n4")] {
+        cluster.when(Trigger::sent(message)).message(MessageFault::Close);
+        assert_eq!(get(), "");
+        cluster.when(Trigger::sent(message)).message(MessageFault::Status(502));
+        assert!(get().starts_with("HTTP/1.1 502 "));
+        assert!(get().ends_with(count));
+    }
 }

@@ -14,7 +14,7 @@ pub fn describe(world: &World, fault: &Fault<Vec<NodeId>>) -> String {
 
 fn describe_with(world: &World, fault: &Fault<Vec<NodeId>>, message: Option<&FaultedMessage>) -> String {
     if let (Fault::Message(fault), Some(FaultedMessage { from, to, name, .. })) = (fault, message) {
-        return format!("{} {name} {} -> {}", fault.name(), world.name_of(*from), world.name_of(*to));
+        return format!("{fault} {name} {} -> {}", world.name_of(*from), world.name_of(*to));
     }
     if let (Fault::Errno(errno), Some(call)) = (fault, &world.faults.call) {
         return format!("errno {errno} from {} on {}", call.name, world.name_of(call.node));
@@ -96,7 +96,7 @@ impl<N> Fault<N> {
                 let on = on.as_ref().map(|on| format!(" on {}", list(on))).unwrap_or_default();
                 format!("{name} {action}{args}{on}")
             }
-            Fault::Message(fault) => format!("{} the message", fault.name()),
+            Fault::Message(fault) => format!("{fault} the message"),
             Fault::Reset { from, to } => format!("{name} {} <-> {}", list(from), list(to)),
             Fault::Dns { nodes, answer } => format!("{name} {} on {}", answer.name(), list(nodes)),
             Fault::Errno(which) | Fault::Failpoints(which) => format!("{name} {which}"),

@@ -413,7 +413,9 @@ impl<N> Fault<N> {
             Fault::CrashRestart(_)
                 | Fault::KillProcess { .. }
                 | Fault::Reconfigure { temporary: false, .. }
-                | Fault::Message(MessageFault::Drop | MessageFault::Reset)
+                | Fault::Message(
+                    MessageFault::Drop | MessageFault::Reset | MessageFault::Close | MessageFault::Status(_)
+                )
                 | Fault::Reset { .. }
                 | Fault::Errno(_)
                 | Fault::Action { .. }

@@ -4,8 +4,8 @@
 //! in [`Interception::matched`] while the listener runs, and goes on afterwards unless a fault has taken it.
 //!
 //! On a TCP connection, a message is the bytes that one write has handed to the socket. It counts as delivered when the
-//! segment with its first byte arrives. TCP neither loses nor repeats data, so the only faults there are a reset, and a
-//! delay, which holds back all later data of that direction too.
+//! segment with its first byte arrives. TCP neither loses nor repeats data, so a fault there either ends the connection
+//! or is a delay, which holds back all later data of that direction too.
 
 use std::collections::BTreeMap;
 use std::task::Waker;
@@ -62,6 +62,28 @@ pub(crate) struct Interception {
     withheld: BTreeMap<u32, Withheld>,
     /// The message of each fault, by the id of the fault.
     faulted: BTreeMap<u32, FaultedMessage>,
+    tap: Option<Tap>,
+}
+
+/// A function that sees each write to a TCP connection. It is called with the world released, and may inject a fault
+/// for that message. A run is the same with and without a tap.
+pub type Tap = fn(&SeenWrite<'_>);
+
+/// One write to a TCP connection.
+pub struct SeenWrite<'a> {
+    /// The sender.
+    pub from: Addr,
+    /// The receiver.
+    pub to: Addr,
+    /// Whether the sender is the end that has accepted the connection.
+    pub is_reply: bool,
+    /// The bytes that the socket has taken.
+    pub bytes: &'a [u8],
+}
+
+/// Sets the tap of the run, or removes it.
+pub fn set_tap(tap: Option<Tap>) {
+    with(|world| world.interception.get_or_insert_default().tap = tap);
 }
 
 /// A message as the description of a fault names it.
@@ -75,6 +97,8 @@ pub struct FaultedMessage {
     pub name: String,
     /// Whether it is data on a TCP connection, and not a datagram.
     pub is_on_tcp: bool,
+    /// Whether it is the beginning of a request or a response of HTTP/1.
+    pub is_http: bool,
     /// The number of a datagram in the trace, if the run is traced.
     pub number: Option<u64>,
 }
@@ -92,6 +116,11 @@ impl Matched {
 impl World {
     fn interception(&mut self) -> &mut Interception {
         self.interception.as_mut().expect("the messages of the run are watched")
+    }
+
+    #[inline]
+    pub(crate) fn has_tap(&self) -> bool {
+        self.interception.as_ref().is_some_and(|interception| interception.tap.is_some())
     }
 
     /// Takes a datagram that is being sent. The caller goes on with [`announce_sends`].
@@ -117,7 +146,9 @@ impl World {
             Matched::Write(..) => (true, None),
         };
         let name = message_type.map_or_else(|| excerpt(bytes), |known| known.name().to_string());
-        Some(FaultedMessage { from: from.node, to: to.node, name, is_on_tcp, number })
+        let first_line = bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
+        let is_http = first_line.split(|byte| *byte == b' ').any(|word| word.starts_with(b"HTTP/1."));
+        Some(FaultedMessage { from: from.node, to: to.node, name, is_on_tcp, is_http, number })
     }
 
     /// Applies a fault to the message that is being announced. Without one, it has no effect.
@@ -137,7 +168,14 @@ impl World {
             }
             (Matched::Write(position, _), MessageFault::Delay) => Withheld::Stream(position, Vec::new()),
             (Matched::Write(StreamPosition { from, to, .. }, _), MessageFault::Reset) => {
-                return self.reset_connections(self.connections(&|a, b| (a, b) == (from, to)));
+                return self.reset_connection(from, to);
+            }
+            (Matched::Write(StreamPosition { from, to, .. }, _), MessageFault::Close) => {
+                return self.cut_off_connection(from, to, b"");
+            }
+            (Matched::Write(StreamPosition { from, to, .. }, _), MessageFault::Status(status)) => {
+                let response = format!("HTTP/1.1 {status} Error\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
+                return self.cut_off_connection(from, to, response.as_bytes());
             }
             _ => unreachable!("the injector skips the faults that do not fit the protocol"),
         };
@@ -205,11 +243,18 @@ impl World {
 fn announce(matched: Matched, is_delivery: bool) -> Option<Matched> {
     let (from, to, message_type, bytes) = matched.parts();
     let bytes = bytes.to_vec();
-    // A fault may crash a node, whose destructors then try to send.
-    let outer = with(|world| world.interception().matched.replace(matched));
+
     let (node, peer) = if is_delivery { (to.node, from.node) } else { (from.node, to.node) };
     let seen = SeenMessage { peer, message_type, bytes: &bytes };
-    announce_occurrence(node, if is_delivery { Occurrence::Delivered(&seen) } else { Occurrence::Sent(&seen) });
+    let occurrence = if is_delivery { Occurrence::Delivered(&seen) } else { Occurrence::Sent(&seen) };
+    while_matched(Some(matched), || announce_occurrence(node, occurrence))
+}
+
+/// Lets the faults that `listener` injects act on a message. Returns it unless one of them has taken it.
+fn while_matched(matched: Option<Matched>, listener: impl FnOnce()) -> Option<Matched> {
+    // A fault may crash a node, whose destructors then try to send.
+    let outer = with(|world| std::mem::replace(&mut world.interception().matched, matched));
+    listener();
     with(|world| std::mem::replace(&mut world.interception().matched, outer))
 }
 
@@ -239,10 +284,16 @@ pub(crate) fn announce_write(node: NodeId, socket: SocketId, bytes: &[u8]) {
         if world.listeners.watch.deliveries {
             world.interception().undelivered.insert(position, write.clone());
         }
-        world.listeners.watch.sends.then_some(position)
+        Some(position)
     });
-    if let Some(position) = position {
-        announce(Matched::Write(position, write), false);
+    let Some(position) = position else { return };
+    let mut matched = Some(Matched::Write(position, write));
+    if let Some(tap) = with(|world| world.interception().tap) {
+        let is_reply = with(|world| world.tcp(node, |stack, _| stack.socket(socket).is_accepted));
+        matched = while_matched(matched, || tap(&SeenWrite { from: position.from, to: position.to, is_reply, bytes }));
+    }
+    if let Some(matched) = matched.filter(|_| with(|world| world.listeners.watch.sends)) {
+        announce(matched, false);
     }
 }
 

@@ -74,7 +74,7 @@ pub use events::subscribe_by_name;
 pub(crate) use events::{format_if_shown, note, observe, observe_named, subscribe, subscribe_to_notes};
 pub use failures::has_failed;
 pub use host::fail_host;
-pub use interception::FaultedMessage;
+pub use interception::{FaultedMessage, SeenWrite, Tap, set_tap};
 pub(crate) use interception::{announce_sends, announce_write};
 pub use invariants::{assert_in_poll, assert_invariants};
 pub use lifecycle::{Crash, begin_phase, boot, crash, crash_into, end, set_main, spawn_on};

@@ -186,6 +186,28 @@ impl World {
         }
     }
 
+    /// Resets both ends of the connection between two ports.
+    pub fn reset_connection(&mut self, one: Addr, other: Addr) {
+        self.reset_connections(self.ends_of(one, other));
+    }
+
+    /// [Cuts off](Socket::cut_off) both ends of the connection between two ports.
+    pub(super) fn cut_off_connection(&mut self, one: Addr, other: Addr, last_bytes: &[u8]) {
+        for ConnectionEnd { node, socket } in self.ends_of(one, other) {
+            self.tcp(node, |stack, cx| stack.with(socket, cx, |socket, cx| socket.cut_off(last_bytes, cx)));
+        }
+    }
+
+    /// Whether a process still holds a socket that connects `local` with `remote`.
+    pub fn is_connected(&self, local: Addr, remote: Addr) -> bool {
+        let tcp = self.nodes[local.node.index()].net_stack.tcp.as_ref();
+        tcp.is_some_and(|tcp| tcp.stack.has_open_socket(local.port, remote.port))
+    }
+
+    fn ends_of(&self, one: Addr, other: Addr) -> Vec<ConnectionEnd> {
+        self.connections(&|a, b| (a, b) == (one, other))
+    }
+
     /// The node forgets its memory and its connections without telling its peers, and is silent until it boots.
     pub(super) fn power_off(&mut self, node: NodeId) {
         self.node(node).tmpfs = None;

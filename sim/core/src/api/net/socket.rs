@@ -177,7 +177,7 @@ impl Socket {
     pub fn send_with(&self, data: &[u8], options: &SendOptions) -> Result<usize, Errno> {
         let mut is_watched = false;
         let taken = self.call(|world| {
-            is_watched = world.watches_messages();
+            is_watched = world.watches_messages() || world.has_tap();
             match self.protocol {
                 Protocol::Tcp if world.mutations.affect_network() => {
                     world.write_mutated(self.node, self.id.cast(), data)

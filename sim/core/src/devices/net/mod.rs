@@ -113,6 +113,12 @@ pub enum MessageFault {
     DuplicateAfterBoot,
     /// The TCP connection of the message is reset at both ends, so the message is lost.
     Reset,
+    /// The message is lost, and its TCP connection ends as if a proxy had given up on it: the end that has opened the
+    /// connection reads the end of the stream, and the other end is reset.
+    Close,
+    /// As `close`, but the end that has opened the connection first reads an HTTP response with this status, from 400
+    /// to 599. The message must be the beginning of a request or a response of HTTP/1.
+    Status(u16),
 }
 
 impl MessageFault {
@@ -124,6 +130,22 @@ impl MessageFault {
             MessageFault::Duplicate => "duplicate",
             MessageFault::DuplicateAfterBoot => "duplicate_after_boot",
             MessageFault::Reset => "reset",
+            MessageFault::Close => "close",
+            MessageFault::Status(_) => "status",
+        }
+    }
+
+    /// Returns whether it ends the TCP connection of the message.
+    pub fn ends_connection(self) -> bool {
+        matches!(self, MessageFault::Reset | MessageFault::Close | MessageFault::Status(_))
+    }
+}
+
+impl std::fmt::Display for MessageFault {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            MessageFault::Status(status) => write!(f, "status {status} for"),
+            _ => f.write_str(self.name()),
         }
     }
 }

@@ -26,7 +26,7 @@ pub(super) struct Matched {
 }
 
 /// The nodes that have a part in one firing of a rule.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(super) struct Involved {
     pub rule: usize,
     pub matched: Option<Matched>,
@@ -81,11 +81,14 @@ impl Injector {
             Fault::Partition { .. } => Ok(fault),
             Fault::Message(effect) => match world::with(|world| world.faulted_message(None)) {
                 None => Err("an earlier rule had taken the message".to_owned()),
-                Some(message) if message.is_on_tcp && !matches!(effect, MessageFault::Delay | MessageFault::Reset) => {
-                    Err("the message was on a TCP connection, where only `delay` and `reset` are possible".to_owned())
+                Some(message) if message.is_on_tcp && *effect != MessageFault::Delay && !effect.ends_connection() => {
+                    Err("the message was on a TCP connection, which neither loses nor repeats data".to_owned())
                 }
-                Some(message) if !message.is_on_tcp && *effect == MessageFault::Reset => {
+                Some(message) if !message.is_on_tcp && effect.ends_connection() => {
                     Err("the message was a datagram, which has no connection to reset".to_owned())
+                }
+                Some(message) if !message.is_http && matches!(effect, MessageFault::Status(_)) => {
+                    Err("the message did not begin a request or a response of HTTP/1".to_owned())
                 }
                 Some(_) => Ok(fault),
             },

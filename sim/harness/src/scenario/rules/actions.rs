@@ -5,6 +5,7 @@ use std::ops::Range;
 use seedbed_core::api::net::LinkConfig;
 use seedbed_core::base::Time;
 use seedbed_core::devices::disk::{DiskConfig, DiskPatch};
+use seedbed_core::fault::MessageFault;
 use seedbed_core::fault::{Fault, MAX_DRIFT_PPM, MIN_DRIFT_PPM, Nemesis};
 use seedbed_core::observation::errnos::errnos_of;
 
@@ -41,7 +42,7 @@ impl Rules<'_> {
                 }
             }
             match what {
-                What::Fault(Fault::Message(_)) => self.message(rule, &span),
+                What::Fault(Fault::Message(fault)) => self.message(*fault, rule, &span),
                 What::Fault(Fault::Errno(errno)) => self.errno(errno, rule, &span),
                 What::Fault(fault) => self.fault(fault, &span),
                 What::Nemesis(nemesis) => self.nemesis(nemesis, rule, &span),
@@ -49,7 +50,7 @@ impl Rules<'_> {
         }
     }
 
-    fn message(&mut self, rule: &FaultRule, within: &Range<usize>) {
+    fn message(&mut self, fault: MessageFault, rule: &FaultRule, within: &Range<usize>) {
         let key = self.places.of_item(Item::Key("message"), within);
         if rule.when.as_ref().is_none_or(|when| when.get_ref().message().is_none()) {
             let help = "it acts on the message that triggers the rule, for example: when = { sent = \"Vote\" }";
@@ -57,6 +58,9 @@ impl Rules<'_> {
         } else if rule.delay > Time::ZERO {
             let help = "remove `delay`; `for` says how long the message or its copy is held back";
             self.report("`message` with `delay`", key, "the message is gone by then", help);
+        } else if let MessageFault::Status(status @ (..400 | 600..)) = fault {
+            let title = format!("expected a status from 400 to 599, found {status}");
+            self.report(&title, key, "this is no error of HTTP", "a proxy usually answers with 502, 503 or 504");
         }
     }
 

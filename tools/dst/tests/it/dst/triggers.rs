@@ -111,7 +111,7 @@ fn on_a_connection_a_write_can_be_delayed_but_not_dropped() {
         // The delay is longer than a retransmission timeout, so a retransmission must not pass it either.
         assert!((250..260).contains(&slowest_ms(when, "for = '250ms'\ndo.message = 'delay'")), "{when}");
         assert!(slowest_ms(when, "do.message = 'drop'") < 100, "{when}");
-        assert_has(&replay(when, "do.message = 'drop'", "").out, &["only `delay` and `reset` are possible"]);
+        assert_has(&replay(when, "do.message = 'drop'", "").out, &["neither loses nor repeats data"]);
     }
 }
 

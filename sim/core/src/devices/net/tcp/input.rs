@@ -5,7 +5,7 @@ use std::net::Shutdown;
 
 use super::Context;
 use super::segment::{ACK, FIN, Header, RST, SYN};
-use super::socket::{Socket, State, discard};
+use super::socket::{Owner, Socket, State, discard};
 use super::timers::{ACK_DELAY, MS, NEVER};
 use crate::base::wait_queue::{ANY, IN};
 use crate::devices::net::options::Setting;
@@ -37,6 +37,8 @@ pub(super) struct Receiver {
     early: VecDeque<Early>,
     /// Whether the peer's FIN has arrived.
     pub has_ended: bool,
+    /// Whether a fault has made up that FIN. An acknowledgement would only provoke a reset from the real peer.
+    is_cut_off: bool,
     /// The time stamp to echo.
     pub stamp: u32,
     /// Data that leaves before this time is a reply.
@@ -204,6 +206,21 @@ impl Socket {
         }
     }
 
+    /// Ends the connection as a proxy does that gives up on it. If this end has opened it, it receives `last_bytes` and
+    /// a FIN, and otherwise a reset.
+    pub(crate) fn cut_off(&mut self, last_bytes: &[u8], cx: &mut Context<'_>) {
+        let has_connected = matches!(self.owner, Owner::Handle(_)) && !self.is_accepted && !self.is_opening();
+        if !has_connected || self.incoming.has_ended {
+            return self.receive_reset(cx);
+        }
+        self.incoming.buffer.extend(last_bytes);
+        self.incoming.has_ended = true;
+        self.incoming.is_cut_off = true;
+        self.timers.acknowledge_at = NEVER;
+        self.arrival = cx.record;
+        self.receive_fin(cx);
+    }
+
     /// `tcp_ack`.
     #[inline]
     fn receive_ack(&mut self, header: &Header, cx: &mut Context<'_>) {
@@ -231,6 +248,9 @@ impl Socket {
     #[inline]
     fn receive_data(&mut self, header: &Header, data: &[u8], cx: &mut Context<'_>) {
         let (before, has_fin) = (self.incoming.next, header.has(FIN));
+        if self.incoming.is_cut_off {
+            return;
+        }
         if self.incoming.has_ended {
             return self.send_ack(cx);
         }

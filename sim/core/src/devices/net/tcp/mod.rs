@@ -181,6 +181,12 @@ impl Stack {
         self.sockets.iter().filter_map(|(id, socket)| Some((id, socket.local.port(), socket.peer().ok()?)))
     }
 
+    /// Whether a process holds a connected socket with these ports.
+    pub(crate) fn has_open_socket(&self, local: u16, remote: u16) -> bool {
+        let mut held = self.sockets.iter().map(|(_, socket)| socket).filter(|socket| !socket.is_orphan());
+        held.any(|socket| socket.local.port() == local && socket.peer().is_ok_and(|peer| peer.port() == remote))
+    }
+
     /// The alarm of a socket is due.
     pub(crate) fn alarm(&mut self, id: SocketId, cx: &mut Context<'_>) {
         self.with(id, cx, Socket::alarm);
