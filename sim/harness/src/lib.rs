@@ -28,8 +28,6 @@ pub mod testing;
 pub use plugin::ProgramsPlugin;
 #[doc(hidden)]
 pub use run::branch::{Branch, BreakAt, Unreached};
-#[doc(hidden)]
-pub use run::control;
 pub use run::obligations::Obligation;
 pub use run::options::RunOptions;
 pub use run::report::{Measured, Outcome, ProgramsReport, Report};
@@ -39,6 +37,8 @@ pub use run::snapshots::{Snapshots, Usage};
 pub use run::timeline::{Planned, main_begins, timeline};
 pub use run::vacuous::is_mostly_vacuous;
 pub use run::{RunError, run, validate};
+#[doc(hidden)]
+pub use run::{attempt, control};
 pub use scenario::parse::Scenario;
 pub use system::client::Client;
 pub use system::cluster::Cluster;

@@ -156,6 +156,11 @@ impl Child {
         read_message(&self.stream, &mut || {})
     }
 
+    /// Waits until the child has exited, but no longer than `timeout`.
+    pub fn await_exit(&self, timeout: Duration) {
+        is_closed_within(&self.stream, timeout);
+    }
+
     /// Kills the child and waits for it, which adds its CPU time to that of this process's children.
     pub fn end(&self) {
         let mut is_reaped = self.is_reaped.lock().unwrap_or_else(PoisonError::into_inner);
@@ -205,11 +210,8 @@ impl Parent {
             libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL)
         };
 
-        // A parent that has died before the call sends no signal, but its end of the socket is closed. poll(2) reports
-        // that as `POLLHUP` even if no events are requested.
-        let mut socket = libc::pollfd { fd: self.0.as_raw_fd(), events: 0, revents: 0 };
-        // SAFETY: the pointer refers to one `pollfd`, and the count is 1.
-        if unsafe { libc::poll(&raw mut socket, 1, 0) } == 1 {
+        // A parent that has died before the call sends no signal, but its end of the socket is closed.
+        if is_closed_within(&self.0, Duration::ZERO) {
             self.exit();
         }
     }
@@ -224,6 +226,13 @@ impl Drop for Parent {
     fn drop(&mut self) {
         self.exit();
     }
+}
+
+/// Whether the other end closes a socket in time. poll(2) reports that as `POLLHUP` even if no events are requested.
+fn is_closed_within(stream: &UnixStream, timeout: Duration) -> bool {
+    let mut socket = libc::pollfd { fd: stream.as_raw_fd(), events: 0, revents: 0 };
+    // SAFETY: the pointer refers to one `pollfd`, and the count is 1.
+    unsafe { libc::poll(&raw mut socket, 1, timeout.as_millis() as i32) == 1 }
 }
 
 fn kill(pid: u32) {

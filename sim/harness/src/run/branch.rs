@@ -90,7 +90,8 @@ impl Prepared<'_> {
         let (injector, seen) = (self.injector.clone(), Cell::new(0));
         let count = move || {
             seen.update(|seen| seen + 1);
-            if seen.get() == nth {
+            // The events of a lookahead are not those of the run.
+            if seen.get() == nth && !world::snapshot::is_child() {
                 injector.stop_at(world::now());
             }
             Ok(())

@@ -49,7 +49,8 @@ impl<'a> Ended<'a> {
         let unchecked: Vec<Failure> = failures.extract_if(.., |failure| failure.kind.is_vacuous()).collect();
         let mut vacuous = vacuous.or(unchecked.into_iter().next());
         // A failure may have ended the run before its counters were complete, and a restart on an image cuts it short.
-        if failures.is_empty() && prepared.loss().is_none() {
+        // The expectations are about the faults and the workloads of the scenario, which an attempt does not have.
+        if failures.is_empty() && prepared.loss().is_none() && prepared.attempt.is_none() {
             failures = self.unmet_expectations();
         }
         for failure in &mut failures {

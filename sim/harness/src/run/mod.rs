@@ -12,7 +12,9 @@
 //! Most runs are one execution. A run that restarts a node on its crash states has one more for each image. A run that
 //! does not pass may have further ones, which tell a bug from an error in its `start`. In a worker, `snapshots` save
 //! runs of programs the part that they have in common with an earlier one. A `branch` leaves its phases at a moment.
+//! An `attempt` replaces the phases after the setup.
 
+pub mod attempt;
 mod availability;
 pub(crate) mod branch;
 mod clients;

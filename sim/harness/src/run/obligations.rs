@@ -83,9 +83,14 @@ impl Judged<'_> {
         let run = ended.prepared.run;
 
         let mut all = ended.of_system(attempts);
-        all.extend(ended.of_faults());
-        all.extend(ended.of_settings());
-        all.extend(run.plan.workloads.iter().map(|workload| ended.of_workload(workload)));
+        if ended.prepared.attempt.is_some() {
+            // It has neither the faults nor the workloads of its scenario, and ends early.
+            all.retain(|obligation| obligation.effects > 0);
+        } else {
+            all.extend(ended.of_faults());
+            all.extend(ended.of_settings());
+            all.extend(run.plan.workloads.iter().map(|workload| ended.of_workload(workload)));
+        }
         let has_passed = self.failures.is_empty() && self.declared.is_none() && self.vacuous.is_none();
         let checked = Attempts { made: 1, effective: u64::from(has_passed) };
         let check =

@@ -52,7 +52,9 @@ type HistorySink = Box<dyn FnOnce(Vec<history::Line>, Option<Recording>) + Send>
 pub(super) struct Worker {
     pub code_meter: Option<Arc<CodeMeter>>,
     pub snapshots: Option<Arc<Snapshots>>,
-    on_progress: Option<fn()>,
+    /// What limits a lookahead. A worker has it even if its snapshots are disabled.
+    pub supervisor: Option<Arc<Snapshots>>,
+    pub on_progress: Option<fn()>,
 }
 
 impl Capture {
@@ -164,7 +166,8 @@ impl RunOptions {
     /// Lets runs of programs continue from forks of this process, which does not change their reports.
     #[doc(hidden)]
     pub fn snapshots(mut self, snapshots: Option<Arc<Snapshots>>) -> Self {
-        self.worker.snapshots = snapshots;
+        self.worker.snapshots = snapshots.clone().filter(|snapshots| snapshots.is_enabled());
+        self.worker.supervisor = snapshots;
         self
     }
 }

@@ -61,7 +61,7 @@ impl<'a> Prepared<'a> {
     /// Runs the phases, and leaves the world as it is. Returns the time of the heal, if the run gets there.
     pub(super) fn phases(&mut self, scope: Scope) -> Result<Option<u64>, ScenarioError> {
         let is_only_setup = scope != Scope::AllPhases && self.run.has_setup();
-        let healed_ns = match self.set_up()? {
+        let healed_ns = match self.set_up(scope)? {
             Some(clients) if !is_only_setup => {
                 self.reach_main_phase()?;
                 self.later_phases(&clients)?
@@ -111,8 +111,8 @@ impl<'a> Prepared<'a> {
         if problems.is_empty() { Ok(()) } else { Err(self.run.scenario.error(problems)) }
     }
 
-    /// Runs the setup phase, and returns the clients unless the run has failed.
-    fn set_up(&self) -> Result<Option<Clients>, ScenarioError> {
+    /// Runs the setup phase, and returns the clients unless the run has failed, or has gone on as an attempt.
+    fn set_up(&mut self, scope: Scope) -> Result<Option<Clients>, ScenarioError> {
         let table = &self.run.plan.run;
         world::begin_phase(Phase::Setup);
         system::setup::set_setup_end(Some(world::now() + table.setup_timeout.nanos()));
@@ -122,13 +122,11 @@ impl<'a> Prepared<'a> {
             record_phase("setup", Payload::Phase(Phase::Setup));
             await_workloads(self, world::now() + table.setup_timeout.nanos(), &setup, Phase::Setup);
         }
-        if world::has_failed() {
+        self.make_attempt(scope)?;
+        if world::has_failed() || self.attempt.is_some() {
             return Ok(None);
         }
-
-        system::setup::set_setup_end(None);
-        record_phase("main", Payload::Phase(Phase::Main));
-        world::with(|world| world.history.end_setup());
+        end_setup();
         Ok(Some(clients))
     }
 
@@ -260,6 +258,7 @@ impl<'a> Prepared<'a> {
             counters.append(&mut world.probes.named_events);
             let mut warnings = warnings::all(&self.run.description, &returned, &counters, &history);
             warnings.extend(self.undeclared_messages());
+            warnings.extend(self.attempt.iter().flat_map(|notes| notes.warnings.clone()));
             if world.failures.found.is_empty() {
                 warnings.extend(warnings::undeclared_assertions(&self.run.plan, &world.probes.of_programs));
                 warnings.extend(warnings::missed_preemption(&world.preemptions));
@@ -302,6 +301,12 @@ impl<'a> Prepared<'a> {
         world::end();
         ended
     }
+}
+
+pub(super) fn end_setup() {
+    system::setup::set_setup_end(None);
+    record_phase("main", Payload::Phase(Phase::Main));
+    world::with(|world| world.history.end_setup());
 }
 
 fn record_phase(name: &'static str, payload: Payload) {

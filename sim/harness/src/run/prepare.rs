@@ -18,7 +18,7 @@ use super::injector::{Injector, watch_of};
 use super::interim::Interim;
 use super::options::{Variant, Worker};
 use super::snapshots::Request;
-use super::{Execution, Scope, snapshots};
+use super::{Execution, Scope, attempt, snapshots};
 use crate::metric::Measures;
 use crate::scenario::plan::{Panics, What};
 use crate::scenario::{self, Draft, Plan, Scenario, ScenarioError};
@@ -48,6 +48,8 @@ pub(super) struct Prepared<'a> {
     pub points: Option<Rc<Points>>,
     /// See [`Measured::setup_cpu`](super::report::Measured::setup_cpu).
     pub setup_cpu: Duration,
+    /// Present if the run has turned out to be an attempt.
+    pub attempt: Option<attempt::Notes>,
 }
 
 impl Prepared<'_> {
@@ -150,6 +152,10 @@ impl<'a> Run<'a> {
         if execution.scope == Scope::StartWithTrial {
             setup::require_trial();
         }
+        snapshots::ON_PROGRESS.set(self.worker.on_progress);
+        if self.plan.run.point.is_some() {
+            attempt::invite();
+        }
         // A snapshot also serves runs whose triggers wait for other occurrences.
         let mut watch = Watch::default();
         if let (Some(snapshots), Some(origin)) = (&self.worker.snapshots, &execution.snapshot) {
@@ -188,7 +194,7 @@ impl<'a> Run<'a> {
         let strike = execution.restart.as_ref().map(|restart| restart.strike.clone());
         let points = self.points(instance.clone(), &nodes, injector.clone(), reseed, strike);
         let (interim, setup_cpu) = (Interim::new(), Duration::ZERO);
-        Ok(Prepared { run: self, instance, nodes, measures, injector, interim, points, setup_cpu })
+        Ok(Prepared { run: self, instance, nodes, measures, injector, interim, points, setup_cpu, attempt: None })
     }
 
     /// Checks the names and arguments that this seed has drawn.

@@ -150,6 +150,9 @@ pub struct ProgramsReport {
     pub breakpoint_hits: u64,
     /// What the seed could vary, if a program was run as a test.
     pub choices: programs::Choices,
+    /// The points of the test suite, if the run has tried one of them.
+    #[doc(hidden)]
+    pub points: Option<super::attempt::Points>,
 }
 
 /// What was measured during a run, and may differ when it is repeated.
@@ -227,7 +230,7 @@ impl Judged<'_> {
     fn report(self) -> Report {
         let (obligations, excuses) = self.account();
         let Ended {
-            prepared: Prepared { run, injector, setup_cpu, .. },
+            prepared: Prepared { run, injector, setup_cpu, attempt, .. },
             finished,
             world,
             events,
@@ -240,6 +243,7 @@ impl Judged<'_> {
         let mut failures = self.failures.into_iter();
         let failure = failures.next();
         let has_failed = failure.is_some() || self.declared.is_some();
+        programs.points = attempt.and_then(|notes| notes.points);
         programs.unmatched_replies = finished.history.unmatched_replies();
         world::with(|world| {
             programs.breakpoint_hits = world.host.breakpoint_hits;

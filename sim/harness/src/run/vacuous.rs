@@ -18,6 +18,10 @@ pub fn is_mostly_vacuous(vacuous: u64, runs: u64) -> bool {
 impl Ended<'_> {
     /// The first requirement that the run does not meet. `was_cut` says whether a failure has ended it early.
     pub(super) fn vacuous(&self, was_cut: bool) -> Option<Failure> {
+        // An attempt knows best whether it has tested anything.
+        if self.prepared.attempt.is_some() {
+            return None;
+        }
         let (requirement, explanation) = match self.prepared.loss() {
             // The first execution has met the requirements of the main phase, which this one cuts short on purpose.
             Some(_) if was_cut => return None,

@@ -20,7 +20,7 @@ use crate::document::{self, Table, Value};
 pub struct Presets(pub BTreeMap<&'static Path, &'static str>);
 
 impl Presets {
-    /// The directory in which diagnostics show the files of the presets.
+    /// The directory in which diagnostics show the files of the presets, and from which any scenario can include them.
     pub const DIRECTORY: &str = "<presets>";
 
     /// The names of the presets.
@@ -118,7 +118,8 @@ impl Composer<'_> {
         for (key, value) in value.as_table_mut().into_iter().flatten() {
             let key = key.get_ref();
             if let Some(file) = value.get_ref().as_str().filter(|_| is_entry && key == "include") {
-                let text = Value::String(self.read(&directory.join(file), value)?.text().to_owned());
+                let path = if file.starts_with(Presets::DIRECTORY) { file.into() } else { directory.join(file) };
+                let text = Value::String(self.read(&path, value)?.text().to_owned());
                 *value.get_mut() = Value::Array(vec![value.clone(), Spanned::new(value.span(), text)]);
             } else {
                 // The key of an entry is an absolute path.

@@ -23,6 +23,7 @@ mod merge;
 pub(crate) mod parse;
 mod paths;
 pub(crate) mod plan;
+pub(crate) mod point;
 mod read;
 mod recovery;
 pub(crate) mod roster;

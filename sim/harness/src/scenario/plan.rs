@@ -19,6 +19,7 @@ use toml::Spanned;
 use super::bounds::Bounds;
 use super::known::Known;
 use super::max_down::MaxDown;
+use super::point::PointTable;
 use super::schema;
 use super::target::Targets;
 use super::when::{Edge, Until, When};
@@ -240,6 +241,10 @@ pub struct RunTable {
     /// is set, no others occur.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub firings: Option<Vec<String>>,
+    /// (Unstable) Makes the run an attempt at one point of a test suite, in place of its faults and workloads. A swarm
+    /// with `application` sets it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub point: Option<PointTable>,
     /// The fault budget: how many nodes of one group may be down at the same time.
     pub max_down: MaxDown,
     /// (Unstable) The number of times that faults may take a node down in one run, after which such faults are skipped.
@@ -290,6 +295,7 @@ impl Default for RunTable {
             stall: Time::from_nanos(0),
             preemptions: None,
             firings: None,
+            point: None,
             spin_loops: Vec::new(),
             max_down: MaxDown::default(),
             restart_budget: None,
@@ -580,6 +586,8 @@ pub struct Replay {
     /// The signatures of the other failures of that sweep, which a fix of this one need not remove.
     #[serde(default)]
     pub other_failures: Vec<String>,
+    /// The request of a test suite at one of whose points the run has failed. A search tries all points of that request.
+    pub request: Option<String>,
 }
 
 impl Replay {

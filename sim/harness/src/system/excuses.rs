@@ -91,6 +91,12 @@ excuses! {
     TestDuringFaults = "test-during-faults",
         "A test that fails during the faults, or a suite that has no result then.",
         "The run has had a fault, and the test is not `tolerant`. For a suite, none of its tests is.";
+    TestAtPoint = "test-at-point",
+        "A test that fails in an attempt at a point, or a suite that has no result then.",
+        "A request has reported the fault, or the caller was killed. The test is not `tolerant`.";
+    PartialEffect = "partial-effect",
+        "The partial effect of a failed request. It is a warning, unless the suite has `atomic`.",
+        "The caller was killed, or each single server has the usual effect or none.";
 
     // Sweeps.
     VacuousRun = "vacuous-run",

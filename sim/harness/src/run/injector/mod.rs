@@ -111,7 +111,7 @@ impl Injector {
         }
     }
 
-    fn reseed_world(&self, reseed: Reseed) {
+    pub(super) fn reseed_world(&self, reseed: Reseed) {
         let clients = self.instance.client_role();
         world::with(|world| reseed.apply(world, self.seed.get(), clients.as_deref()));
     }
@@ -230,6 +230,11 @@ impl Injector {
     pub(super) fn stop_at(&self, at_ns: u64) {
         self.stop_ns.set(Some(at_ns));
         self.stop_if_due();
+    }
+
+    /// Lets a lookahead run past the moment of a branch.
+    pub(super) fn cancel_stop(&self) {
+        self.stop_ns.set(None);
     }
 
     pub(super) fn has_stopped(&self) -> bool {

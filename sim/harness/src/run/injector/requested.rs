@@ -1,18 +1,21 @@
-//! The nodes and the rules that a cluster test adds while it runs.
+//! The nodes and the rules that a cluster test or an attempt adds while it runs.
 
 use std::ops::Range;
 use std::rc::Rc;
 
 use seedbed_core::base::NodeId;
-use seedbed_core::base::seed::Seed;
+use seedbed_core::base::seed::{Draw, Seed};
 use seedbed_core::fault::SystemHooks;
 use seedbed_core::world::{self, Crash};
 
 use super::agenda::State;
+use super::fire::Point;
 use super::log::summarize;
+use super::targets::Involved;
 use super::{Injector, Origin, Rule, watch_of};
-use crate::scenario::Plan;
 use crate::scenario::roster::Roster;
+use crate::scenario::target::Targets;
+use crate::scenario::{FaultRule, Plan};
 use crate::system::{NodeSpec, ObligationKind, note_attempts, note_effects};
 
 /// The name under which the faults of swarms and files are counted.
@@ -66,6 +69,36 @@ impl Injector {
         self.begin_rules(first);
         self.run_due(world::now());
         added
+    }
+
+    /// Replaces the rules of the scenario by none, in a main phase that begins now and never ends.
+    pub(crate) fn begin_attempt(self: &Rc<Self>) {
+        self.clear_rules();
+        self.begin_main(u64::MAX);
+    }
+
+    /// Drops the rules that the plan of a later attempt has brought.
+    pub(crate) fn clear_rules(&self) {
+        self.state.borrow_mut().rules.clear();
+    }
+
+    /// Fires a rule at the message that the tap is looking at, whatever its own trigger is.
+    pub(crate) fn fire_at_write(&self, rule: FaultRule) {
+        let mut rule = Rule::all(&[rule], self.seed.get()).remove(0);
+        let mut state = self.state.borrow_mut();
+        let index = state.rules.len();
+        rule.origin = Origin::Call;
+        rule.involved.rule = index;
+        state.rules.push(rule);
+        state.is_at_occurrence = true;
+        drop(state);
+        self.fire(index, Point::Match(&toml::Table::new()), None);
+        self.state.borrow_mut().is_at_occurrence = false;
+    }
+
+    /// The nodes of a target that has no draws.
+    pub(crate) fn nodes_of(&self, targets: &Targets) -> Vec<NodeId> {
+        self.resolve(targets, &[], &Involved::default(), &mut || Draw(0))
     }
 
     /// If none of these rules has fired, says why the first has not.

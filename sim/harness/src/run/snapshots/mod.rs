@@ -7,23 +7,31 @@
 //! |---|---|---|
 //! | all that their setup reads | at the beginning of the main phase | faults, workloads and the length of that phase |
 //! | the scenario and the seed | just before the [reseeding](super::reseed) | the moment and the seed of that |
+//! | the setup and the baseline of their [attempts](super::attempt) | after the baseline; a child of it at a request | their points |
 //!
 //! **A snapshot is only a cache.** Each child has the report of the same run from its start. So if anything goes wrong,
 //! from a failed fork to a child that hangs, the run is simply made from its start, which also diagnoses it.
 //!
 //! This file has the worker's side. `origin` says which runs begin in the same way, and `process` has the code that
 //! runs on the thread of a run. Crash states [fork](super::images::restart) too, but keep no process between runs.
+//! Neither does a `lookahead`.
 
+mod lookahead;
 mod origin;
 mod process;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
+pub use lookahead::note_progress;
+pub(super) use lookahead::{ON_PROGRESS, look_ahead};
 use origin::Moment;
 pub(super) use origin::Origin;
-pub(super) use process::{at_main_phase, at_reseeding, become_continuation, end_if_child, take_at};
+pub(super) use process::{
+    AtRequest, after_baseline, at_main_phase, at_request, at_reseeding, become_continuation, end_if_child, take_at,
+};
 use seedbed_core::world::snapshot::Child;
 pub use seedbed_core::world::snapshot::Usage;
 use serde::{Deserialize, Serialize};
@@ -42,7 +50,9 @@ const REMEMBERED: usize = 16;
 pub struct Snapshots {
     may_continue: Box<dyn Fn(Usage) -> bool + Send + Sync>,
     is_cancelled: AtomicBool,
-    kept: Mutex<Option<Snapshot>>,
+    is_enabled: bool,
+    /// At most one for attempts and one for other runs, since a sweep alternates between them.
+    kept: Mutex<Vec<Snapshot>>,
     /// The keys of the latest runs that began without a snapshot.
     seen: Mutex<VecDeque<u128>>,
 }
@@ -60,6 +70,8 @@ pub(super) struct Request {
     pub source: Source,
     pub seed: u64,
     pub reseed: Option<Reseed>,
+    /// The number of its point, if it is an attempt.
+    pub point: Option<u64>,
 }
 
 /// What a snapshot or a continuation tells its parent.
@@ -86,7 +98,16 @@ impl Snapshots {
     /// returns false, the child is killed, and the run is made from its start.
     pub fn new(may_continue: impl Fn(Usage) -> bool + Send + Sync + 'static) -> Snapshots {
         let (is_cancelled, kept, seen) = Default::default();
-        Snapshots { may_continue: Box::new(may_continue), is_cancelled, kept, seen }
+        Snapshots { may_continue: Box::new(may_continue), is_cancelled, is_enabled: true, kept, seen }
+    }
+
+    /// Makes each run from its start. The limits still apply to the children that a run cannot do without.
+    pub fn disabled(self) -> Snapshots {
+        Snapshots { is_enabled: false, ..self }
+    }
+
+    pub(super) fn is_enabled(&self) -> bool {
+        self.is_enabled
     }
 
     /// While this is set, a run that a child makes ends with [`RunError::Cancelled`]. The snapshot stays.
@@ -99,22 +120,34 @@ impl Snapshots {
         self.is_cancelled.load(Ordering::Relaxed)
     }
 
-    /// Ends the process of the snapshot, and adds its CPU time to that of this process's children.
+    /// Ends the processes of the snapshots, and adds their CPU time to that of this process's children.
     pub fn clear(&self) {
-        let kept = lock(&self.kept).take();
-        if let Some(snapshot) = kept {
-            snapshot.process.end();
+        self.end_if(|_| true);
+    }
+
+    fn end_if(&self, is_wanted: impl Fn(&Origin) -> bool) {
+        let ended = Vec::from_iter(lock(&self.kept).extract_if(.., |snapshot| is_wanted(&snapshot.origin)));
+        for Snapshot { origin, process } in ended {
+            if origin.is_attempt {
+                // Only the snapshot can reap the child that it keeps, which has the CPU time of the attempts.
+                process.send(process::EXIT);
+                process.await_exit(Duration::from_millis(500));
+            }
+            process.end();
         }
     }
 
     /// Makes a run from the snapshot, if that fits.
     fn begin(&self, run: &Run<'_>) -> Result<Beginning, RunError> {
         let Some(origin) = Origin::of(run) else { return Ok(Beginning::Booted(None)) };
-        let fitting = lock(&self.kept).clone().filter(|snapshot| snapshot.origin.leads_to(&origin));
+        let fitting = lock(&self.kept).iter().find(|snapshot| snapshot.origin.leads_to(&origin)).cloned();
         if let Some(Snapshot { process, .. }) = fitting {
             let source = run.scenario.draft().source().clone();
-            process.send(&encode(&Request { source, seed: run.seed, reseed: run.variant.reseed }));
-            if let (Moment::Reseeding(_), Some(snapshot)) = (&origin.moment, &mut *lock(&self.kept)) {
+            let point = run.plan.run.point.as_ref().map(|point| point.number);
+            process.send(&encode(&Request { source, seed: run.seed, reseed: run.variant.reseed, point }));
+            if let Moment::Reseeding(_) = origin.moment
+                && let Some(snapshot) = lock(&self.kept).iter_mut().find(|it| it.origin.key == origin.key)
+            {
                 // The snapshot itself runs on to a later moment.
                 snapshot.origin = origin.clone();
             }
@@ -134,11 +167,15 @@ impl Snapshots {
         Ok(Beginning::Booted(is_worthwhile.then(|| origin.for_all_seeds_of(run))))
     }
 
+    fn permits(&self, usage: Usage) -> bool {
+        !self.is_cancelled() && (self.may_continue)(usage)
+    }
+
     /// Waits for the report of a child, or of the child that it forks.
     pub(super) fn await_report(&self, child: &Child) -> Option<Box<Executed>> {
         let mut working = child.pid();
         loop {
-            let reply = child.receive(working, &|usage| !self.is_cancelled() && (self.may_continue)(usage))?;
+            let reply = child.receive(working, &|usage| self.permits(usage))?;
             match bincode::deserialize(&reply).ok()? {
                 Reply::Forked(pid) => working = pid,
                 Reply::Ended(executed) => return Some(executed),

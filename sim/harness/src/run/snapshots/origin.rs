@@ -7,6 +7,7 @@ use twox_hash::XxHash3_128;
 use crate::run::injector::watch_of;
 use crate::run::options::Variant;
 use crate::run::prepare::Run;
+use crate::scenario::point::PointTable;
 use crate::scenario::{Plan, RunTable};
 
 /// The most seeds of a shared setup whose triggers are looked up in advance. A later seed that needs further ones
@@ -19,6 +20,7 @@ pub(in crate::run) struct Origin {
     /// A hash of all that the run has read by then.
     pub(super) key: u128,
     pub(super) moment: Moment,
+    pub(super) is_attempt: bool,
 }
 
 #[derive(Clone)]
@@ -32,7 +34,9 @@ pub(super) enum Moment {
 impl Origin {
     /// The beginning that a run could share. A run with crash states has none, since those depend on all of its plan.
     pub(super) fn of(run: &Run<'_>) -> Option<Origin> {
-        if run.plan.crash_states.is_some() {
+        // The reseeding of an attempt also takes place in its lookaheads.
+        let is_attempt = run.plan.run.point.is_some();
+        if run.plan.crash_states.is_some() || (is_attempt && run.variant.reseed.is_some()) {
             return None;
         }
         // The plan already has the model of the file system.
@@ -45,7 +49,7 @@ impl Origin {
             }
             None => Moment::MainPhase(watch_of(&run.plan.faults)),
         };
-        Some(Origin { key: XxHash3_128::oneshot(key.as_bytes()), moment })
+        Some(Origin { key: XxHash3_128::oneshot(key.as_bytes()), moment, is_attempt })
     }
 
     /// Whether a snapshot with this origin can go on as a run with another.
@@ -98,7 +102,8 @@ fn setup_of(plan: &Plan) -> String {
         phases: _,
     } = plan;
     let RunTable { main, quiet, max_down, restart_budget, .. } = RunTable::default();
-    let run = RunTable { main, quiet, max_down, restart_budget, ..run.clone() };
+    let point = run.point.clone().map(|point| PointTable { number: 0, ..point });
+    let run = RunTable { main, quiet, max_down, restart_budget, point, ..run.clone() };
     let workloads = Vec::from_iter(workloads.iter().filter(|workload| workload.phase == Phase::Setup));
     let parts = (system, &run, network, disk, workloads, expect.harmless_signatures());
     serde_json::to_string(&parts).expect("what was read from TOML can be written as JSON")

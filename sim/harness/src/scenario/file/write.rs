@@ -109,6 +109,7 @@ impl Display for Replay {
         write_optional(f, "faults", Some(&self.faults).filter(|names| !names.is_empty()))?;
         write_optional(f, "failure", self.failure.as_ref())?;
         write_optional(f, "rate", self.rate.as_ref())?;
+        write_optional(f, "request", self.request.as_ref())?;
         write_optional(f, "other_failures", Some(&self.other_failures).filter(|names| !names.is_empty()))
     }
 }

@@ -118,6 +118,7 @@ impl<'a> Generator<'a> {
         self.add_workloads(&subject, &schemas.workloads, &args, phases)?;
         let has_images = episode.is_none() && self.add_images(&subject)?;
         self.add_run(&subject)?;
+        self.add_point(&subject);
         if let Some(episode) = episode {
             self.add_episode(&subject, episode);
             return Some(());
@@ -136,7 +137,7 @@ impl<'a> Generator<'a> {
     }
 
     /// Reports the values of `[swarm]` that their types admit, and that are wrong nevertheless.
-    fn validate(&mut self, Subject { description, swarm, .. }: &Subject<'_>) -> Option<()> {
+    fn validate(&mut self, Subject { description, instance, swarm, .. }: &Subject<'_>) -> Option<()> {
         let mut problems = Vec::new();
         let mut report = |key, problem: Diagnostic| {
             problems.push(problem.at(value_at(self.tree, &["swarm", key]).map_or(self.span.clone(), Spanned::span)));
@@ -157,6 +158,11 @@ impl<'a> Generator<'a> {
         if swarm.application.is_some() && description.executables.is_empty() {
             let problem = Diagnostic::error(format!("expected a system of programs, found `{}`", description.name));
             report("application", problem.help("remove `application`"));
+        }
+        let has_points = swarm.application.is_some() && instance.swarm().points.is_some();
+        if !has_points && value_at(self.tree, &["swarm", "points"]).is_some() {
+            let help = "it needs `application`, and a client that is a test suite";
+            report("points", Diagnostic::error("`points` has no effect").help(help));
         }
         let actions = swarm.actions.as_deref().unwrap_or_default();
         let lists = [
@@ -188,6 +194,26 @@ impl<'a> Generator<'a> {
             }
         }
         Some(())
+    }
+
+    /// Gives most seeds of an application a point, in ascending order. They keep their faults, which serve if the suite
+    /// turns out to have no points.
+    fn add_point(&mut self, subject: &Subject<'_>) {
+        let Swarm { application: Some(application), points: Some(points), bad_links, kills, .. } = &subject.swarm
+        else {
+            return;
+        };
+        let (Choices::Seed(seed) | Choices::Shared { seed, .. }) = self.choices else { return };
+        let period = u64::from(*points) + 1;
+        if seed % period == period - 1 {
+            return;
+        }
+        // The integers of TOML are signed.
+        let number = (seed - seed / period) & (u64::MAX >> 1);
+        let mut point = toml::toml! { number = (number as i64) application = (application.clone()) };
+        point.extend(subject.nodes_of(bad_links, true).map(|target| ("bad_links".to_owned(), target.into())));
+        point.extend(subject.nodes_of(kills, false).map(|target| ("kills".to_owned(), target.into())));
+        self.add("run", toml::toml! { point = point });
     }
 
     /// A top-level value of the scenario, or its default if it is absent. `None` if it is of another type.

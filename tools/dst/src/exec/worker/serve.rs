@@ -92,9 +92,8 @@ pub(crate) fn run(registry: &Registry<'_>) -> Result<Exit> {
         };
         reply(&Reply::Ready)?;
 
-        // The second side makes each run from its start, so a comparison also shows that snapshots change nothing.
         let mut runner = InProcess::on(setup.side, &tasks);
-        runner.snapshots = matches!(setup.side, Side::First | Side::Measuring).then(|| snapshots.clone());
+        runner.snapshots = Some(snapshots.clone());
         while let Some(Request::Run(run, capture)) = requests.next_if(|request| matches!(request, Request::Run(..))) {
             if snapshots.is_cancelled() {
                 continue;
@@ -113,11 +112,13 @@ pub(crate) fn run(registry: &Registry<'_>) -> Result<Exit> {
 
 /// Creates the worker's snapshots, whose forked children get the limits of a run. A run that exceeds a limit in a child
 /// is repeated in the worker itself, where the watchdog can diagnose it.
-fn supervised_snapshots(&Setup { timeout, memory, .. }: &Setup) -> Snapshots {
-    Snapshots::new(move |Usage { pid, cpu }| {
+fn supervised_snapshots(&Setup { timeout, memory, side, .. }: &Setup) -> Snapshots {
+    let snapshots = Snapshots::new(move |Usage { pid, cpu }| {
         watchdog::restart_account();
         cpu < timeout && memory.is_none_or(|limit| memory_in_use(pid) <= Some(limit))
-    })
+    });
+    // The second side makes each run from its start, so a comparison also shows that snapshots change nothing.
+    if matches!(side, Side::First | Side::Measuring) { snapshots } else { snapshots.disabled() }
 }
 
 /// Adds idle threads and memory, to expose runs that depend on thread ids or addresses.

@@ -1,0 +1,322 @@
+//! An attempt: a run that tries one fault at one point of a test suite, in place of the faults and the workloads of its
+//! scenario.
+//!
+//! The system knows what a point is, and so directs the run. It does that between steps and outside of any task, so
+//! that looking at the run does not change it. All attempts with one setup are therefore the same up to their faults,
+//! and can share [snapshots].
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::Duration;
+
+use seedbed_core::api::time::nanos;
+use seedbed_core::base::failure::Requirement;
+use seedbed_core::base::{Addr, Failure, FailureKind, NodeId, Phase, Time};
+use seedbed_core::fault::Fault;
+use seedbed_core::programs::HostFiles;
+use seedbed_core::world::{self, Crash, Passthrough};
+pub use seedbed_core::world::{SeenWrite, Tap, set_tap};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::prepare::Prepared;
+use super::reseed::Reseed;
+pub use super::snapshots::note_progress;
+use super::snapshots::{self, AtRequest, Request};
+use super::{Scope, phases};
+use crate::document::from_toml;
+use crate::scenario::ScenarioError;
+use crate::scenario::point::PointTable;
+use crate::scenario::target::Targets;
+use crate::system::{of_role, setup};
+
+/// The name of the fault in reports, and of the check in the signature of an attempt without a verdict.
+const NAME: &str = "point";
+
+type Director = Box<dyn FnOnce(&mut Attempt<'_, '_>)>;
+
+thread_local! {
+    // Each run has a thread of its own.
+    static IS_WANTED: Cell<bool> = const { Cell::new(false) };
+    static DIRECTOR: RefCell<Option<Director>> = const { RefCell::new(None) };
+}
+
+/// The points of a test suite, as a run has found them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Points {
+    /// The index of the point that the run has tried.
+    pub tried: usize,
+    /// For each point, the index of its request.
+    pub request_of: Vec<usize>,
+    /// The requests that have points, in the order of the suite.
+    pub requests: Vec<SuiteRequest>,
+    /// The names of all tests, if the runner has marked them.
+    pub tests: Vec<String>,
+}
+
+/// A request of a test suite.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SuiteRequest {
+    /// What it has in common with similar ones, such as `POST /orders/*`.
+    pub name: String,
+    /// The test that has made it, if the runner has marked that.
+    pub test: Option<String>,
+}
+
+impl Points {
+    /// The request of the point that the run has tried.
+    pub fn disturbed_request(&self) -> &SuiteRequest {
+        &self.requests[self.request_of[self.tried]]
+    }
+}
+
+/// What an attempt adds to the report.
+#[derive(Default)]
+pub(super) struct Notes {
+    pub points: Option<Points>,
+    pub warnings: Vec<String>,
+}
+
+/// The nodes that the swarm has named for each purpose.
+pub struct Nodes {
+    /// Those of the application.
+    pub application: Vec<NodeId>,
+    /// Those whose messages may be lost or late.
+    pub bad_links: Vec<NodeId>,
+    /// Those that may be killed.
+    pub kills: Vec<NodeId>,
+}
+
+/// A run between two steps, as its director sees it.
+pub struct Attempt<'p, 'a> {
+    prepared: &'p mut Prepared<'a>,
+    scope: Scope,
+    /// The files of the host that the lookaheads since the baseline have seen. A replay needs them too.
+    files: HostFiles,
+    held: Cell<Option<NodeId>>,
+    error: Option<ScenarioError>,
+}
+
+pub(super) fn invite() {
+    IS_WANTED.set(true);
+}
+
+/// Returns whether the scenario has given this run a point.
+pub fn is_wanted() -> bool {
+    IS_WANTED.get()
+}
+
+/// Lets `director` take over when the workloads of the setup have ended. Unless it [begins](Attempt::begin) the attempt,
+/// an ordinary run follows.
+pub fn direct(director: impl FnOnce(&mut Attempt<'_, '_>) + 'static) {
+    DIRECTOR.set(Some(Box::new(director)));
+}
+
+/// Lets the director look at the run after the current poll.
+pub fn halt() {
+    world::with(|world| world.kernel.halted = true);
+}
+
+/// Returns whether a process still holds the end `local` of a TCP connection.
+pub fn is_connected(local: Addr, remote: Addr) -> bool {
+    world::with(|world| world.is_connected(local, remote))
+}
+
+impl Prepared<'_> {
+    /// Hands the run to its director, if it has one.
+    pub(super) fn make_attempt(&mut self, scope: Scope) -> Result<(), ScenarioError> {
+        let Some(director) = DIRECTOR.take().filter(|_| !world::has_failed()) else { return Ok(()) };
+        // Links and disks do not fail at random in this phase.
+        world::begin_phase(Phase::Final);
+        let mut attempt =
+            Attempt { prepared: self, scope, files: HostFiles::default(), held: Cell::new(None), error: None };
+        director(&mut attempt);
+        attempt.keep_files();
+        // Threads that are held oversleep their deadlines, which the invariants at the end of a run would not accept.
+        if let Some(node) = attempt.held.get().filter(|_| !attempt.prepared.injector.has_stopped()) {
+            world::crash(&[node], Crash::Process);
+        }
+        attempt.error.map_or(Ok(()), Err)
+    }
+}
+
+impl Attempt<'_, '_> {
+    fn table(&self) -> &PointTable {
+        self.prepared.run.plan.run.point.as_ref().expect("only a run with a point has a director")
+    }
+
+    /// Returns the index of this run's point among so many. It changes when a snapshot goes on as another run.
+    pub fn index(&self, points: usize) -> usize {
+        index(self.table().number, points)
+    }
+
+    /// Returns the nodes that the swarm has named.
+    pub fn nodes(&self) -> Nodes {
+        let PointTable { application, bad_links, kills, .. } = self.table();
+        let resolve =
+            |targets: &Option<Targets>| targets.iter().flat_map(|it| self.prepared.injector.nodes_of(it)).collect();
+        let application = application.iter().flat_map(|role| of_role(&self.prepared.nodes, Some(role)));
+        Nodes { application: application.collect(), bad_links: resolve(bad_links), kills: resolve(kills) }
+    }
+
+    /// Returns the virtual nanoseconds since the run began.
+    pub fn now_ns(&self) -> u64 {
+        world::now()
+    }
+
+    /// Runs the world for at most `limit`, or until `done` is true after a [`halt`]. Returns `None` if the run has
+    /// failed.
+    pub fn run_until(&self, limit: Duration, done: &dyn Fn() -> bool) -> Option<()> {
+        let deadline = world::now().saturating_add(nanos(limit));
+        if !self.prepared.injector.run_until(deadline, done) {
+            self.prepared.injector.idle_until(deadline);
+        }
+        (!world::has_failed()).then_some(())
+    }
+
+    /// Starts a task. The run halts when the cell gets its result.
+    pub fn spawn<T: 'static>(&self, node: NodeId, task: impl Future<Output = T> + 'static) -> Rc<RefCell<Option<T>>> {
+        let result = Rc::new(RefCell::new(None));
+        let shared = result.clone();
+        let task = async move {
+            let value = task.await;
+            shared.replace(Some(value));
+            halt();
+        };
+        world::spawn_on(node, Box::pin(task));
+        result
+    }
+
+    /// Suspends the present tasks of a node forever.
+    pub fn hold(&self, node: NodeId) {
+        self.held.set(Some(node));
+        world::with(|world| world.kernel.hold_tasks(node));
+    }
+
+    /// Resets a TCP connection, so that the data on its way is lost. This does not count as a fault.
+    pub fn disconnect(&self, one: Addr, other: Addr) {
+        world::with(|world| world.reset_connection(one, other));
+    }
+
+    /// Switches to the draws of the run's own seed. Each number yields different ones.
+    pub fn reseed(&self, number: u64) {
+        self.prepared.injector.reseed_world(Reseed { at_ns: world::now(), number, only: None });
+    }
+
+    /// Lets some time pass before the setup goes on. It does not count towards `setup_timeout`.
+    pub fn pause_setup(&self, pause: Duration) -> Option<()> {
+        setup::set_setup_end(setup::setup_time_left().map(|left| world::now() + nanos(left + pause)));
+        self.run_until(pause, &|| false)
+    }
+
+    /// Returns a function with which the tap injects a fault at the write that it is looking at.
+    pub fn prepare_fault(&self, fault: &Fault<Vec<String>>, lasts: Duration) -> Box<dyn FnOnce()> {
+        let _passthrough = Passthrough::begin();
+        let mut rule = toml::toml! { name = NAME };
+        rule.insert("do".to_owned(), toml::Value::try_from(fault).expect("a fault can be written as TOML"));
+        rule.insert("for".to_owned(), Time::new(lasts).to_string().into());
+        let rule = from_toml(rule).expect("the rule is valid");
+        let injector = Rc::downgrade(&self.prepared.injector);
+        Box::new(move || injector.upgrade().expect("the run is in progress").fire_at_write(rule))
+    }
+
+    /// Returns what `work` would return, and leaves the run as it is.
+    ///
+    /// If the run fails during the work, or the work returns `None` or exceeds a limit, the run itself does the work,
+    /// so that its trace and its report show what went wrong. The result is then `None`, and the run has failed.
+    pub fn look_ahead<T: Serialize + DeserializeOwned>(&mut self, work: impl Fn(&Self) -> Option<T>) -> Option<T> {
+        let mut in_child = || {
+            // Dropping the recorder could flush records that the parent has too.
+            std::mem::forget(world::with(|world| world.kernel.recorder.take()));
+            self.prepared.injector.cancel_stop();
+            // The parent has these too, and freeing them would copy their pages.
+            std::mem::forget(world::with(|world| std::mem::take(&mut world.host.files)));
+            let result = work(self)?;
+            world::with(|world| {
+                bincode::serialize(&(result, &world.host.files)).ok().filter(|_| world.host.error.is_none())
+            })
+        };
+        let Some(message) = snapshots::look_ahead(&self.prepared.run.worker, &mut in_child) else {
+            work(self);
+            let why = "a forked copy of the run has died, or has exceeded --timeout or --memory";
+            fail(FailureKind::Undecided { check: NAME.to_owned() }, why);
+            return None;
+        };
+        let (result, files) = bincode::deserialize(&message).expect("the child is the same executable");
+        self.files.include(&files);
+        Some(result)
+    }
+
+    /// Ends the setup. `places` has the position in the suite of each point's request. Returns `None` if the run is to
+    /// go no further.
+    pub fn begin(&mut self, places: &[usize]) -> Option<()> {
+        if self.scope != Scope::AllPhases {
+            return None;
+        }
+        self.keep_files();
+        phases::end_setup();
+        self.prepared.attempt = Some(Notes::default());
+        self.prepared.injector.begin_attempt();
+        match snapshots::after_baseline(&|request| place_of(request, places)) {
+            Some(request) => self.continue_as(&request),
+            None => Some(()),
+        }
+    }
+
+    /// Says that the suite has reached the request of this run's point, and that nothing depends on the point yet.
+    /// Returns false if the process has become a run whose point belongs to a later request.
+    pub fn part_from_others(&mut self, places: &[usize]) -> Option<bool> {
+        let reached = places[self.index(places.len())];
+        match snapshots::at_request(&|request| place_of(request, places) > reached) {
+            AtRequest::Same => Some(true),
+            AtRequest::Continue(request) => self.continue_as(&request).map(|()| true),
+            AtRequest::Advance(request) => {
+                // From its start, that run would not have looked ahead here.
+                self.files = HostFiles::default();
+                self.continue_as(&request).map(|()| false)
+            }
+        }
+    }
+
+    fn continue_as(&mut self, request: &Request) -> Option<()> {
+        self.error = self.prepared.continue_as(request).err();
+        self.prepared.injector.clear_rules();
+        self.error.is_none().then_some(())
+    }
+
+    fn keep_files(&mut self) {
+        let files = std::mem::take(&mut self.files);
+        world::with(|world| world.host.files.include(&files));
+    }
+
+    /// Adds the points to the report.
+    pub fn report_points(&mut self, points: Points) {
+        self.prepared.attempt.get_or_insert_default().points = Some(points);
+    }
+
+    /// Adds a warning to the report.
+    pub fn warn(&mut self, warning: String) {
+        self.prepared.attempt.get_or_insert_default().warnings.push(warning);
+    }
+
+    /// Ends the run as one that has tested nothing, with the signature `vacuous:point`.
+    pub fn give_up(&mut self, why: &str) {
+        self.prepared.attempt.get_or_insert_default();
+        fail(FailureKind::Vacuous(Requirement::OfCheck(NAME.to_owned())), why);
+    }
+}
+
+fn index(number: u64, points: usize) -> usize {
+    (number % points as u64) as usize
+}
+
+fn place_of(request: &Request, places: &[usize]) -> usize {
+    places[index(request.point.expect("only an attempt has the origin of an attempt"), places.len())]
+}
+
+/// Fails the run, unless it has failed already.
+fn fail(kind: FailureKind, why: &str) {
+    if !world::has_failed() {
+        world::with(|world| world.fail(Failure::new(kind, world.kernel.now, why)));
+    }
+}
