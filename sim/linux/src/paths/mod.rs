@@ -20,6 +20,7 @@
 //! | `links` | follows symbolic links by their text, so that the host's kernel never does |
 //! | `linker` | what the dynamic linker sees |
 //! | `patterns` | matches the paths of triggers against all names of a file |
+//! | `shared` | notices a file that is missing because nodes cannot share a volume |
 
 pub(crate) mod copy_up;
 pub(crate) mod generated;
@@ -30,6 +31,7 @@ pub(crate) mod links;
 pub(crate) mod lower;
 pub(crate) mod mounts;
 pub(crate) mod patterns;
+pub(crate) mod shared;
 
 use std::rc::Rc;
 
@@ -310,6 +312,9 @@ fn locate(thread: &Thread, at: Fd, path: &str, follow: Follow) -> Result<Dentry>
         dentry = walk(thread, ROOT, &next, follow)?;
     }
     dentry.path = normalize(&dentry.path).into();
+    if is_missing(&dentry) {
+        shared::note_if_elsewhere(thread, &dentry.path);
+    }
     Ok(dentry)
 }
 

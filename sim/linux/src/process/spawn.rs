@@ -33,6 +33,8 @@ pub(crate) struct Spawn {
     /// What lies over the root directory and below the disk, by absolute path: a path of the host, or else the root
     /// directory's own files.
     pub volumes: BTreeMap<String, Option<PathBuf>>,
+    /// The copies that other nodes have of its volumes.
+    pub volume_copies: Vec<crate::paths::shared::VolumeCopy>,
     /// The host name, if it is not the name of the node.
     pub hostname: Option<String>,
     /// Further names of the node for the name servers.

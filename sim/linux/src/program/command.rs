@@ -11,6 +11,7 @@ use libc::{SIGKILL, SIGTERM};
 use loader::LoadError;
 use seedbed_core::api::sync::oneshot;
 use seedbed_core::api::{event, node, time};
+use seedbed_core::base::NodeId;
 use seedbed_core::base::failure::ProgramFailure;
 use seedbed_core::base::{Failure, FailureKind};
 use seedbed_core::programs::Executables;
@@ -21,6 +22,7 @@ use super::executable::file_name;
 use crate::abi::signal::{SigInfo, set_of};
 use crate::exec;
 use crate::monitor::{assertions, failures};
+use crate::paths::shared::VolumeCopy;
 use crate::paths::{installation, lower};
 use crate::process::{ExitStatus, Process, Spawn};
 
@@ -63,6 +65,13 @@ impl Program {
         self.0.env.retain(|variable| variable.split_once('=').is_none_or(|(known, _)| known != name));
         self.0.env.push(format!("{name}={}", value.to_string()));
         self
+    }
+
+    /// Appends a directory to a variable that is a search path, such as `PYTHONPATH`.
+    pub fn append_to_path(self, name: &str, directory: &str) -> Program {
+        let known = self.0.env.iter().find_map(|variable| variable.strip_prefix(name)?.strip_prefix('='));
+        let path = known.map_or(directory.to_owned(), |known| format!("{known}:{directory}"));
+        self.env(name, path)
     }
 
     /// Like [`env`](Program::env), for a secret value that must not be saved. From then on, the run's trace and
@@ -124,6 +133,13 @@ impl Program {
     /// volume. It begins with what the root directory has there, even within a directory of [`bind`](Program::bind).
     pub fn volume(mut self, at: &str) -> Program {
         self.0.volumes.insert(at.to_owned(), None);
+        self
+    }
+
+    /// Says that the directory `at` stands for the same shared volume as `there` on another node. Each node has its own
+    /// copy, so the run gets a hint if the program looks up a file that only the other copy has.
+    pub fn volume_copy(mut self, at: &str, node: NodeId, there: &str) -> Program {
+        self.0.volume_copies.push(VolumeCopy::new(at, node, there));
         self
     }
 

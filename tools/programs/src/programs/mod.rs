@@ -102,7 +102,7 @@ impl Programs {
         if client.is_none() || self.may_have_operation("watch") {
             m.check::<checks::WatchesHold>();
         }
-        if client.is_none() || self.any_role_has("dump") {
+        if client.is_none() || (self.any_role_has("dump") && !is_suite) {
             m.check::<checks::ReplicasAgree>().named_event(read_all::AGREED, &[], OPTIONAL);
         }
         if self.custom_operations().next().is_some() {
@@ -137,7 +137,8 @@ impl Programs {
         for name in self.custom_operations() {
             m.obligation(ObligationKind::Operation, name, "roles.client.custom", IS_OPTIONAL);
         }
-        if let Some((name, _)) = self.roles().find(|(_, role)| role.get("dump").is_some()) {
+        let is_suite = self.role(CLIENT).is_some_and(|client| client.get("tests").is_some());
+        if !is_suite && let Some((name, _)) = self.roles().find(|(_, role)| role.get("dump").is_some()) {
             m.obligation(ObligationKind::Comparison, checks::DUMP, &format!("roles.{name}.dump"), IS_OPTIONAL);
         }
         for (name, _) in self.roles().filter(|(_, role)| role.get("after_start").is_some()) {
@@ -204,7 +205,7 @@ async fn get_ready(cx: Client<Params>, _: NoArgs) {
     }
     let is_set_up = setup::run(&cx.params).await;
     if is_set_up && cx.params.roles[CLIENT].tests.is_some() {
-        suite::try_without_faults(&cx.params).await;
+        suite::end_setup(&cx.params).await;
     }
     if !is_set_up || !has_operations {
         return;
@@ -268,7 +269,16 @@ impl System for Programs {
         // The workload `restart` needs the faults of its episode.
         let has_operations = params.roles.get(CLIENT).is_some_and(|client| !client.operations.is_empty());
         let workloads = Vec::from_iter(has_operations.then(|| "mixed".to_owned()));
+        let has_suite = params.roles.get(CLIENT).is_some_and(|client| client.tests.is_some());
+        let points = has_suite.then_some(suite::POINTS_PER_SWARM);
         // Most servers exit at a disk error by design, and an action such as a promotion is safe only at some times.
-        Swarm { disk_errors: false.into(), actions: Some(Vec::new()), client_restarts, workloads, ..Swarm::default() }
+        Swarm {
+            disk_errors: false.into(),
+            actions: Some(Vec::new()),
+            client_restarts,
+            workloads,
+            points,
+            ..Swarm::default()
+        }
     }
 }

@@ -9,7 +9,7 @@ use super::assert_has;
 use super::programs::on;
 use super::stories::{assert_in_order, suggestion};
 
-static BANK: LazyLock<String> = LazyLock::new(|| {
+pub(crate) static BANK: LazyLock<String> = LazyLock::new(|| {
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/dst/applications.c");
     let program = concat!(env!("CARGO_TARGET_TMPDIR"), "/bank");
     assert!(Command::new("cc").args(["-w", source, "-o", program]).status().unwrap().success());

@@ -1,6 +1,6 @@
 //! The `dst` command, called as a program is called, over a small system.
 
-mod applications;
+pub(crate) mod applications;
 mod assertions;
 mod bundle;
 mod check;

@@ -55,16 +55,33 @@ fn the_name_and_the_assertion_are_found_in_the_report_of_each_runner() {
 }
 
 #[test]
-fn each_test_that_fails_after_the_heal_is_a_bug_of_its_own() {
-    let both = report(&format!("{FAIL}{}", FAIL.replace("'a'", "'b'")));
-    let out = on(&(after_setup("after", &both) + FAULT), "sweep FILE --seeds 1 --json").expect(Exit::BugFound).out;
+fn each_message_of_the_tests_that_fail_after_the_heal_is_a_bug_of_its_own() {
+    let other = FAIL.replace("'a'", "'b'").replace('2', "3");
+    let all = report(&format!("{FAIL}{other}{}", FAIL.replace("'a'", "'c'")));
+    let out = on(&(after_setup("after", &all) + FAULT), "sweep FILE --seeds 1 --json").expect(Exit::BugFound).out;
     let summary: serde_json::Value = serde_json::from_str(out.lines().last().unwrap()).unwrap();
-    for (index, name) in ["a", "b"].into_iter().enumerate() {
+    let expected = [("a", "a and c failed after the heal: 1 != 2"), ("b", "b failed after the heal: 1 != 3")];
+    assert_eq!(summary["failures"].as_array().unwrap().len(), 2);
+    for (index, (name, explanation)) in expected.into_iter().enumerate() {
         let bug = &summary["failures"][index];
         assert_eq!(bug["signature"], format!("program:test:{name}"));
-        assert_eq!(bug["explanation"], format!("client-0: {name} failed after the heal: 1 != 2"));
+        assert_eq!(bug["explanation"], format!("client-0: {explanation}"));
         assert_eq!(bug["repeats"], true);
     }
+}
+
+#[test]
+fn a_test_that_has_passed_in_the_setup_must_not_disappear() {
+    let both = report(&format!("{PASS}<testcase name='b'/>"));
+    let script = format!("if [ -e /$0 ]; then {}; else : >/$0; {both}; fi", report(PASS));
+    assert_has(&failure(&(suite(&script) + FAULT)), &["program:test:b: ", "skipped or is missing"]);
+}
+
+#[test]
+fn a_test_that_a_fault_has_interrupted_is_named_as_a_suspect() {
+    let script =
+        format!("if [ -e /$0 ]; then {}; else : >/$0; {}; fi", report(&FAIL.replace("1 != 2", "$0")), report(PASS));
+    assert_has(&failure(&(suite(&script) + FAULT)), &["failed after the heal", "the test is to blame"]);
 }
 
 #[test]
@@ -123,6 +140,9 @@ fn mistakes_in_the_table_are_errors_of_the_scenario() {
         (suite("echo unknown  option; exit 4"), "unknown option"),
         (passing.replace("'/report'", "'report'"), "expected an absolute path"),
         (format!("{passing}tests.tolerant = 'b'"), "names such as `a`"),
+        (format!("{passing}tests.atomic = true"), "it needs a server with a `dump`"),
+        (format!("{passing}tests.forward.db = [1]"), "expected the role of a server"),
+        (format!("{passing}[swarm]\npoints = 1"), "`points` has no effect"),
         (format!("{passing}history.model = 'none'"), "`tests` has no effect"),
     ] {
         assert_has(&on(&scenario, "replay FILE 1").expect(Exit::BadInput).err, &[error]);

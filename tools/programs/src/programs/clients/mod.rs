@@ -5,7 +5,7 @@
 //! | `log`, `history` | what all clients share; their operations in traces |
 //! | `checks` | the checks of what they have recorded |
 //! | `program` | a program that chooses its own operations, and prints them |
-//! | `suite`, `junit` | a program that is a test suite; its report |
+//! | `suite` | a program that is a test suite |
 //! | `connect` | the built-in client that only connects |
 //! | `keys`, `values` | the keys of the built-in client; the values that it writes, and finds in replies |
 //! | `drivers` | how it performs an operation: with templates, or with a client program |
@@ -20,7 +20,7 @@ pub(super) mod custom;
 mod drivers;
 pub(super) mod history;
 mod invoker;
-mod junit;
+
 mod keys;
 mod locks;
 mod log;

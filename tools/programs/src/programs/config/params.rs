@@ -249,6 +249,13 @@ impl Params {
                 Contents::Directory => program.volume(path),
             };
         }
+        for other in self.nodes().iter().filter(|other| other.id != node.id) {
+            for (there, volume) in &self.roles[&other.role].shared_volumes {
+                for (at, _) in role.shared_volumes.iter().filter(|(_, own)| *own == volume) {
+                    program = program.volume_copy(at, other.id, there);
+                }
+            }
+        }
         let own_role_first = [role].into_iter().chain(self.roles.values());
         for executable in own_role_first.filter(|role| role.image.is_none()).filter_map(Role::executable) {
             program = program.install(executable.name());

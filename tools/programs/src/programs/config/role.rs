@@ -68,6 +68,10 @@ pub(crate) struct Role {
     /// and `{}` is an empty directory on a server's disk.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<String, Entry>,
+    /// The directories that stand for shared volumes: the name of each volume, by its path. Each node still has its own
+    /// copy, and a run says so if a node asks for a file that only another one has.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub shared_volumes: BTreeMap<String, String>,
     /// Commands that run on a server before its first start, and again after its disk is wiped.
     #[serde(default, skip_serializing_if = "Requests::is_empty")]
     pub init: Requests,
@@ -76,7 +80,8 @@ pub(crate) struct Role {
     pub after_start: Requests,
     /// Steps that run on a server after the heal, and whose last reply lists its data. In the end, all servers with
     /// this key must have the same lines, in any order. A server is left out if its reply matches `fail`, or if a
-    /// `call` returns null.
+    /// `call` returns null. If the client is a test suite, the dump shows the effects of its requests instead, and each
+    /// line is the name of a table, a tab or a space, and a row.
     #[serde(default, skip_serializing_if = "Requests::is_empty")]
     pub dump: Requests,
     /// Ports that other nodes can reach even though the program binds them to the loopback address.
@@ -266,7 +271,7 @@ impl Role {
             return Err(Diagnostic::error(format!("expected {expected}, found none")).key(format!("{table}.")));
         }
 
-        self.tests.as_ref().map_or(Ok(()), Suite::validate)
+        Ok(())
     }
 
     /// The first key that would have no effect, and why.

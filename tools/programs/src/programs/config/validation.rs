@@ -30,6 +30,7 @@ impl Params {
         self.check_requests()?;
         self.check_client_without_requests()?;
         self.check_calls()?;
+        self.roles[CLIENT].tests.iter().try_for_each(|suite| suite.validate(&self.roles))?;
         self.check_dump()
     }
 
@@ -245,12 +246,15 @@ impl Params {
         }
     }
 
-    /// Rejects a `dump` that would never be compared. Only the workloads of the built-in client compare dumps.
+    /// Rejects a `dump` that would never be compared. Only the built-in client and test suites compare dumps.
     fn check_dump(&self) -> Result<(), Diagnostic> {
         let Some((name, _)) = self.roles.iter().find(|(_, role)| !role.dump.is_empty()) else { return Ok(()) };
         let client = &self.roles[CLIENT];
+        if client.tests.is_some() {
+            return Ok(());
+        }
         let why = if client.operations.is_empty() {
-            "it needs `operations` in the role `client`"
+            "it needs `operations` or `tests` in the role `client`"
         } else if self.replicas().count() < 2 && !client.custom.iter().any(|name| name == COMMAND) {
             "it needs at least two servers with this key, or the `custom` operation `command` for restarts"
         } else {

@@ -172,7 +172,7 @@ pub(super) async fn dump_all(params: &Rc<Params>, is_lost: impl Fn(NodeId) -> bo
 
 /// Runs the steps of a server's `dump`, and returns the lines of the last result. They are `None` if the server says
 /// that it is not a replica of the others. An error says why there is no result.
-async fn dump(params: &Rc<Params>, server: &Node) -> Result<Option<Vec<String>>, String> {
+pub(super) async fn dump(params: &Rc<Params>, server: &Node) -> Result<Option<Vec<String>>, String> {
     let is_call = params.roles[&server.role].dump.iter().any(|step| step.call.is_some());
     let runs_on = if is_call { params.this() } else { server };
     let (params, target) = (params.clone(), server.clone());

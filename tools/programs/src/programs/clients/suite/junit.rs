@@ -13,6 +13,7 @@ use quick_xml::{Reader, XmlVersion};
 const MESSAGE_LINES: usize = 12;
 
 /// A test that has run.
+#[derive(Clone)]
 pub(super) struct Test {
     /// Its class and its name, joined by a dot.
     pub name: String,

@@ -1,0 +1,143 @@
+//! One execution of the suite, from its command to the tests in its report.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::time::Duration;
+
+use seedbed::history::{self, Op};
+use seedbed::net::{TcpListener, TcpStream};
+use seedbed::system::{ObligationKind, note_attempts, note_effects, quiet_time_left, setup_time_left};
+use seedbed::{Addr, fs, select, task, time};
+use seedbed_linux::program::Child;
+use serde::Serialize;
+
+use super::junit::{self, Test};
+use super::marks::Marks;
+use super::suite;
+use crate::programs::base::PAUSE;
+use crate::programs::base::template::CLIENT;
+use crate::programs::clients::read_all::within_quiet;
+use crate::programs::config::events;
+use crate::programs::config::params::Params;
+use crate::programs::setup;
+
+/// How many lines of output explain a suite that has no proper result.
+const LAST_LINES: usize = 8;
+
+/// One execution of the suite, as an operation. It succeeds if any test passes, and its result says how many have.
+#[derive(Clone, Debug, Hash, Serialize)]
+pub(crate) struct Tests;
+
+impl Op for Tests {
+    type Ret = String;
+    const KINDS: &'static [&'static str] = &["tests"];
+}
+
+/// Why an execution is no pass, although no test is known to have failed.
+pub(super) struct Incomplete {
+    /// The end of the signature.
+    pub kind: &'static str,
+    pub why: String,
+}
+
+/// The tests that an execution has run. There is at least one.
+pub(super) type Executed = Result<Vec<Test>, Incomplete>;
+
+/// Runs the suite once. Without a `limit`, that of the current phase applies.
+pub(super) async fn execute(params: &Rc<Params>, args: &[String], limit: Option<Duration>) -> Executed {
+    seedbed::attempt::note_progress();
+    // The report of an earlier execution must not pass for that of this one.
+    let path = &suite(params).report;
+    _ = fs::remove_file(path).await;
+    let call = history::invoke(Tests);
+    note_attempts(ObligationKind::ClientProgram, CLIENT, 1);
+
+    for (role, ports) in &suite(params).forward {
+        for &port in ports {
+            task::spawn(forward(params.named(role)[0].id.port(port)));
+        }
+    }
+    let marks = Marks::listen();
+
+    // The runner reports the panics and crashes of its tests itself.
+    let mut child = marks.install_plugin(params.program()).args(args).allow_crashes().spawn();
+    let last_lines = Rc::new(RefCell::new(VecDeque::new()));
+    let (lines, shared) = (last_lines.clone(), params.clone());
+    child.close_stdin();
+    child.watch(move |line, _| {
+        events::observe(&shared.events, line);
+        let mut lines = lines.borrow_mut();
+        lines.push_back(format!("\n    {line}"));
+        if lines.len() > LAST_LINES {
+            lines.pop_front();
+        }
+    });
+
+    let exit = select! {
+        exit = await_exit(child, limit) => exit,
+        () = marks.serve() => unreachable!("the listener stays open"),
+    };
+    let result = match exit {
+        Ok(code) => read_report(path, code).await,
+        Err(limit) => Err(Incomplete { kind: "timeout", why: format!("the command did not end within {limit}") }),
+    };
+    let tests = result.as_deref().unwrap_or_default();
+    match tests.iter().filter(|test| test.failure.is_none()).count() {
+        0 => call.unknown(),
+        passed => {
+            note_effects(ObligationKind::ClientProgram, CLIENT, 1);
+            call.ok(format!("{passed} of {} passed", tests.len()));
+        }
+    }
+    result.map_err(|it| Incomplete { why: it.why + &String::from_iter(last_lines.take()), ..it })
+}
+
+/// Returns the exit code of the suite, or else kills it and describes the limit that it has exceeded.
+async fn await_exit(mut child: Child, limit: Option<Duration>) -> Result<i32, &'static str> {
+    if let Some(limit) = limit {
+        return time::timeout(limit, child.wait()).await.map_err(|_| "twice its usual time and four times `recovery`");
+    }
+    if setup_time_left().is_some() {
+        return time::timeout_at(setup::deadline(), child.wait()).await.map_err(|_| "`setup_timeout` of [run]");
+    }
+    while quiet_time_left().is_none() {
+        if let Ok(code) = time::timeout(PAUSE, child.wait()).await {
+            return Ok(code);
+        }
+    }
+    within_quiet(child.wait()).await.ok_or("`quiet` of [run]")
+}
+
+/// Reads the report of a suite that has exited with `code`.
+async fn read_report(path: &str, code: i32) -> Executed {
+    let incomplete = |kind, what: &str| Incomplete {
+        kind,
+        why: format!("the command exited with code {code}, and its report {path} {what}"),
+    };
+    let bytes = fs::read(path).await.map_err(|error| incomplete("no-report", &format!("cannot be read: {error}")))?;
+    let tests = junit::parse(&String::from_utf8_lossy(&bytes))
+        .map_err(|error| incomplete("bad-report", &format!("is invalid: {error}")))?;
+    if tests.is_empty() {
+        return Err(incomplete("no-tests", "has no test that was run"));
+    }
+    // Runners leave out some failures, such as that of a file which does not load.
+    if code != 0 && tests.iter().all(|test| test.failure.is_none()) {
+        return Err(incomplete("exit", "has no failure"));
+    }
+    Ok(tests)
+}
+
+/// Passes the connections to a port of this node on to the same port of a server.
+async fn forward(to: Addr) {
+    // An earlier execution may still be listening.
+    let Ok(listener) = TcpListener::bind(to.port) else { return };
+    while let Ok((mut test, _)) = listener.accept().await {
+        task::spawn(async move {
+            let mut server = TcpStream::connect(to).await?;
+            server.set_nodelay(true)?;
+            test.set_nodelay(true)?;
+            tokio::io::copy_bidirectional(&mut test, &mut server).await
+        });
+    }
+}

@@ -1,0 +1,152 @@
+//! The ways in which a run can go on from the beginning of a request: without that request, with it, or with it and a
+//! fault. In each, the suite is then held until background work has settled, and the servers are dumped.
+//!
+//! All functions return `None` if the run has failed.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::Duration;
+
+use seedbed::NodeId;
+use seedbed::attempt::Attempt;
+use serde::{Deserialize, Serialize};
+
+use super::effects::{self, Dump, DumpError};
+use super::execution::Executed;
+use super::points::Point;
+use super::protocols::Status;
+use super::suite;
+use super::traffic::{self, Traffic, Trigger};
+use crate::programs::base::template::CLIENT;
+use crate::programs::config::params::Params;
+
+/// The numbers of the draws after the fault, and of those in the second baseline.
+const AFTER_FAULT: u64 = 0;
+const SECOND_BASELINE: u64 = 1;
+
+pub(super) type Dumped = Result<Dump, DumpError>;
+
+/// A suite that has just begun a request.
+pub(super) struct Experiment<'a> {
+    pub params: &'a Rc<Params>,
+    pub request: usize,
+    /// It gets the result of the execution.
+    pub executed: &'a RefCell<Option<Executed>>,
+}
+
+/// What has become of a request.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Observation {
+    pub status: Status,
+    pub dump: Dumped,
+}
+
+pub(super) fn client(params: &Params) -> NodeId {
+    params.named(CLIENT)[0].id
+}
+
+/// Runs a task on the client to its end.
+pub(super) fn on_client<T: 'static>(
+    run: &Attempt<'_, '_>,
+    params: &Params,
+    task: impl Future<Output = T> + 'static,
+) -> Option<T> {
+    let result = run.spawn(client(params), task);
+    run_until(run, Duration::MAX, &|| result.borrow().is_some())?;
+    result.take()
+}
+
+/// As [`Attempt::run_until`]. From its fault on, the run has the draws of its own seed.
+pub(super) fn run_until(run: &Attempt<'_, '_>, limit: Duration, done: &dyn Fn() -> bool) -> Option<()> {
+    let has_fired = || traffic::with(|traffic| traffic.firing().is_some());
+
+    let is_reseeded = Cell::new(has_fired());
+    run.run_until(limit, &|| {
+        if has_fired() && !is_reseeded.replace(true) {
+            run.reseed(AFTER_FAULT);
+        }
+        done()
+    })
+}
+
+impl Experiment<'_> {
+    fn recovery(&self) -> Duration {
+        suite(self.params).recovery.duration()
+    }
+
+    /// Runs the suite until a condition holds or it has ended, which its own limit ensures.
+    pub(super) fn run_suite_until(&self, run: &Attempt<'_, '_>, done: &dyn Fn(&Traffic) -> bool) -> Option<()> {
+        run_until(run, Duration::MAX, &|| self.executed.borrow().is_some() || traffic::with(|traffic| done(traffic)))
+    }
+
+    pub(super) fn arm(&self, run: &Attempt<'_, '_>, point: &Point) {
+        let inject = run.prepare_fault(&point.injected(), point.lasts(self.recovery()));
+        traffic::with(|traffic| {
+            traffic.trigger = Trigger::Armed { key: point.key.clone(), skipped: point.skipped, inject }
+        });
+    }
+
+    /// Waits for `recovery`, and until the fault has been over for as long.
+    pub(super) fn recover(&self, run: &Attempt<'_, '_>, point: &Point) -> Option<()> {
+        run_until(run, self.recovery(), &|| false)?;
+        let Some(firing) = traffic::with(|traffic| traffic.firing()) else { return Some(()) };
+        let end = firing.at + point.lasts(self.recovery()) + self.recovery();
+        run_until(run, end.saturating_sub(Duration::from_nanos(run.now_ns())), &|| false)
+    }
+
+    /// The data if the request is never made.
+    pub(super) fn without_request(&self, run: &Attempt<'_, '_>) -> Option<Dumped> {
+        self.hold_suite(run, self.request);
+        self.dump_after(run, self.recovery())
+    }
+
+    pub(super) fn without_fault(&self, run: &Attempt<'_, '_>) -> Option<Dumped> {
+        self.complete_request(run)?;
+        self.dump_after(run, self.recovery())
+    }
+
+    /// The same with other draws, and once more after as long again.
+    pub(super) fn second_baseline(&self, run: &Attempt<'_, '_>) -> Option<[Dumped; 2]> {
+        run.reseed(SECOND_BASELINE);
+        Some([self.without_fault(run)?, self.dump_after(run, self.recovery())?])
+    }
+
+    /// Lets the request meet the fault, and its consequences settle.
+    pub(super) fn disturb(&self, run: &Attempt<'_, '_>, point: &Point) -> Option<()> {
+        self.arm(run, point);
+        self.complete_request(run)?;
+        self.recover(run, point)
+    }
+
+    pub(super) fn with_fault(&self, run: &Attempt<'_, '_>, point: &Point) -> Option<Observation> {
+        self.disturb(run, point)?;
+        let dump = self.dump_after(run, Duration::ZERO)?;
+        Some(Observation { status: traffic::with(|traffic| traffic.status(self.request)), dump })
+    }
+
+    fn complete_request(&self, run: &Attempt<'_, '_>) -> Option<()> {
+        self.run_suite_until(run, &|traffic| {
+            !traffic.is_open(self.request) || traffic.requests.len() > self.request + 1
+        })?;
+        self.hold_suite(run, self.request + 1);
+        Some(())
+    }
+
+    /// Stops the suite forever, and takes back its requests from an index on, which are still on their way.
+    fn hold_suite(&self, run: &Attempt<'_, '_>, from: usize) {
+        traffic::with(|traffic| {
+            traffic.is_held = true;
+            if traffic.call_of(self.request).is_some() {
+                run.hold(client(self.params));
+            }
+            for call in (from..traffic.requests.len()).filter_map(|request| traffic.call_of(request)) {
+                run.disconnect(call.caller, call.callee);
+            }
+        });
+    }
+
+    fn dump_after(&self, run: &Attempt<'_, '_>, pause: Duration) -> Option<Dumped> {
+        run_until(run, pause, &|| false)?;
+        on_client(run, self.params, effects::dump(self.params.clone()))
+    }
+}

@@ -1,0 +1,177 @@
+//! Compares an execution with one without faults, and reports each cause of failures once.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use seedbed::scenario::Diagnostic;
+use seedbed::system::{refuse, time_out_setup};
+use seedbed::time;
+use serde::{Deserialize, Serialize};
+use toolchains::test::suite::TEST;
+
+use super::execution::{Executed, Incomplete, execute};
+use super::junit::Test;
+use super::protocols::Status;
+use super::suite;
+use super::traffic::{self, Traffic};
+use crate::programs::config::params::Params;
+use crate::programs::config::suite::Suite;
+use crate::violations::report_failed_test;
+
+/// What the suite does without faults.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Usual {
+    tests: Vec<String>,
+    pub duration: Duration,
+    /// The names of the requests, each with the statuses that it gets.
+    statuses: BTreeSet<(String, Status)>,
+}
+
+/// A test that has not passed, or an execution without a result.
+#[derive(Clone)]
+pub(super) struct Failed {
+    what: What,
+    pub message: String,
+    /// Whether a fault has made it fail at another place before, so that it may not have cleaned up.
+    pub was_interrupted: bool,
+}
+
+#[derive(Clone)]
+enum What {
+    Test(String),
+    Suite { kind: &'static str },
+}
+
+/// A service that no longer serves.
+pub(super) struct Outage {
+    pub role: String,
+    pub symptom: String,
+}
+
+/// Executes the suite in the setup, and records its traffic. Unless it passes, the run fails.
+pub(super) async fn require_pass(params: &Rc<Params>, args: &[String]) -> Option<Usual> {
+    let suite = suite(params);
+    let began = time::now();
+    traffic::record(params.this().id);
+    let tests = match execute(params, args, None).await {
+        Ok(tests) => tests,
+        Err(Incomplete { why, .. }) => {
+            let error = Diagnostic::error("the test suite has no result, even without faults");
+            time_out_setup(error.key("roles.client.tests").help(why));
+            return None;
+        }
+    };
+    let lacks_tolerant = suite.tolerant.is_some() && !tests.iter().any(|test| suite.is_tolerant(&test.name));
+    if lacks_tolerant && *args == suite.during_faults {
+        let error = Diagnostic::error("`tolerant` matches none of the tests that run during the faults");
+        let help = format!("they have names such as `{}`", tests[0].name);
+        refuse(error.key("roles.client.tests.tolerant").help(help));
+        return None;
+    }
+    report_without_faults(&failed_among(&tests));
+    let statuses =
+        traffic::with(|traffic| (0..traffic.requests.len()).map(|it| (traffic.name(it), traffic.status(it))).collect());
+    Some(Usual { tests: tests.into_iter().map(|test| test.name).collect(), duration: began.elapsed(), statuses })
+}
+
+pub(super) fn failed_among(tests: &[Test]) -> Vec<Failed> {
+    tests.iter().filter_map(|test| Some(Failed::new(What::Test(test.name.clone()), test.failure.clone()?))).collect()
+}
+
+impl Usual {
+    /// Why an execution is no pass.
+    pub(super) fn failures(&self, result: Executed) -> Vec<Failed> {
+        let tests = match result {
+            Ok(tests) => tests,
+            Err(Incomplete { kind, why }) => return vec![Failed::new(What::Suite { kind }, why)],
+        };
+        let failed = failed_among(&tests);
+        // A runner may stop at a failure, and the name of a test may contain a random parameter.
+        if !failed.is_empty() || tests.len() >= self.tests.len() {
+            return failed;
+        }
+        let missing = self.tests.iter().filter(|name| tests.iter().all(|test| test.name != **name));
+        let message = "it passes without faults, but was skipped or is missing";
+        missing.map(|name| Failed::new(What::Test(name.clone()), message.to_owned())).collect()
+    }
+
+    /// Whether some request with the same name gets the same status without faults.
+    pub(super) fn has_status_of(&self, traffic: &Traffic, request: usize) -> bool {
+        self.statuses.contains(&(traffic.name(request), traffic.status(request)))
+    }
+
+    /// The first of the recorded requests from an index on that has got an unusual error.
+    pub(super) fn outage(&self, params: &Params, from: usize) -> Option<Outage> {
+        traffic::with(|traffic| {
+            let request = traffic.errors(from).find(|it| !self.has_status_of(traffic, *it))?;
+            let role = params.nodes()[traffic.server(request).index()].role.clone();
+            Some(Outage { role, symptom: format!("`{}` gets {}", traffic.name(request), traffic.status(request)) })
+        })
+    }
+}
+
+impl Failed {
+    fn new(what: What, message: String) -> Failed {
+        Failed { what, message, was_interrupted: false }
+    }
+
+    pub(super) fn name(&self) -> &str {
+        match &self.what {
+            What::Test(name) => name,
+            What::Suite { .. } => "the suite",
+        }
+    }
+
+    pub(super) fn is_tolerant(&self, suite: &Suite) -> bool {
+        match &self.what {
+            What::Test(name) => suite.is_tolerant(name),
+            // The tolerant tests have not passed then.
+            What::Suite { .. } => suite.tolerant.is_some(),
+        }
+    }
+}
+
+impl Outage {
+    /// Reports one bug for all the tests that have noticed it.
+    pub(super) fn report(&self, moment: &str, failures: &[Failed]) {
+        let Outage { role, symptom } = self;
+        let message = &failures[0].message;
+        let text = format!("{role} does not recover {moment}: {symptom}\n  {} failed: {message}", names(failures));
+        report_failed_test(&format!("no-recovery:{role}"), message, text);
+    }
+}
+
+/// `a`, or `a and 4 more tests`.
+pub(super) fn names(failures: &[Failed]) -> String {
+    match failures {
+        [first, second] => format!("{} and {}", first.name(), second.name()),
+        [first, _, ..] => format!("{} and {} more tests", first.name(), failures.len() - 1),
+        _ => failures[0].name().to_owned(),
+    }
+}
+
+/// Reports one bug for each different message.
+pub(super) fn report(failures: &[Failed], moment: &str) {
+    report_as(failures, moment, "");
+}
+
+pub(super) fn report_without_faults(failures: &[Failed]) {
+    report_as(failures, "without any fault", ":without-faults");
+}
+
+fn report_as(failures: &[Failed], moment: &str, suffix: &str) {
+    let mut seen = BTreeSet::new();
+    for Failed { what, message, was_interrupted } in failures.iter().filter(|it| seen.insert(&it.message)) {
+        let about = match what {
+            What::Test(name) => format!("{TEST}{name}{suffix}"),
+            What::Suite { kind } => format!("suite:{kind}{suffix}"),
+        };
+        let alike = Vec::from_iter(failures.iter().filter(|it| it.message == *message).cloned());
+        let mut text = format!("{} failed {moment}: {message}", names(&alike));
+        if *was_interrupted {
+            text += "\n  a fault had interrupted this test before; if it does not clean up then, the test is to blame";
+        }
+        report_failed_test(&about, message, text);
+    }
+}

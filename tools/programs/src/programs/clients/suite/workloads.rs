@@ -1,0 +1,111 @@
+//! The suite in a run with ordinary faults.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use seedbed::system::{Excuse, extend_quiet, fault_free_since, note_excuse};
+use seedbed::{Client, NoArgs, history, rand, time};
+
+use super::execution::{Executed, execute};
+use super::verdict::{self, Usual};
+use super::{suite, traffic};
+use crate::programs::base::PAUSE;
+use crate::programs::config::params::Params;
+
+/// The bound of the pause after each execution during the faults, in milliseconds. The last one is repeated. They grow
+/// because the start of a test runner costs a second of CPU time and hardly any virtual time.
+const MAX_PAUSES_MS: [u64; 7] = [500, 500, 500, 1000, 2000, 4000, 8000];
+
+#[derive(Default)]
+struct Progress {
+    /// When the setup has ended, in virtual nanoseconds.
+    set_up_ns: u64,
+    /// What both selections of tests have done in the setup.
+    during_faults: Usual,
+    after_heal: Usual,
+    /// The first message of each test that has failed during the faults.
+    interrupted: BTreeMap<String, String>,
+}
+
+thread_local! {
+    // Each run has a thread of its own.
+    static PROGRESS: RefCell<Progress> = RefCell::default();
+}
+
+/// Runs both selections of tests at the end of the setup. If they are the same, the second execution shows that the
+/// suite can be repeated on the data that it has left, so that no fault is blamed if it cannot.
+pub(super) async fn try_without_faults(params: &Rc<Params>) {
+    let suite = suite(params);
+    let Some(during_faults) = verdict::require_pass(params, &suite.during_faults).await else { return };
+    let Some(after_heal) = verdict::require_pass(params, &suite.after_heal).await else { return };
+    traffic::stop();
+    PROGRESS.set(Progress { set_up_ns: history::now_ns(), during_faults, after_heal, ..Progress::default() });
+}
+
+/// The workload `tests`: it repeats the suite until its phase ends. The last execution may finish, and so clean up.
+pub(crate) async fn during_faults(cx: Client<Params>, _: NoArgs) {
+    let suite = suite(&cx.params);
+    let mut bounds = MAX_PAUSES_MS.into_iter().map(Duration::from_millis);
+    let mut bound = Duration::ZERO;
+    while cx.running() && cx.params.is_set_up() {
+        let result = execute(&cx.params, &suite.during_faults, None).await;
+        PROGRESS.with_borrow_mut(|progress| progress.judge_during_faults(&cx.params, result));
+
+        bound = bounds.next().unwrap_or(bound);
+        let end_of_phase = async {
+            while cx.running() {
+                time::sleep(PAUSE).await;
+            }
+        };
+        _ = time::timeout(rand::duration(Duration::ZERO, bound), end_of_phase).await;
+    }
+}
+
+/// The workload `tests-after-heal`. It makes only one attempt, since a test may repair what it has found.
+pub(crate) async fn after_heal(cx: Client<Params>, _: NoArgs) {
+    let suite = suite(&cx.params);
+    extend_quiet(suite.recovery.duration() + 2 * PROGRESS.with_borrow(|progress| progress.after_heal.duration));
+    time::sleep(suite.recovery.duration()).await;
+    traffic::record(cx.params.this().id);
+    let result = execute(&cx.params, &suite.after_heal, None).await;
+    PROGRESS.with_borrow(|progress| progress.judge_after_heal(&cx.params, result));
+}
+
+impl Progress {
+    /// A run may have no fault, or none yet. The restart of a server in the setup does not count as one.
+    fn is_unharmed(&self) -> bool {
+        fault_free_since().is_some_and(|since| since <= self.set_up_ns)
+    }
+
+    fn judge_during_faults(&mut self, params: &Params, result: Executed) {
+        let failures = self.during_faults.failures(result);
+        if self.is_unharmed() {
+            return verdict::report_without_faults(&failures);
+        }
+        let (tolerant, excused): (Vec<_>, Vec<_>) = failures.into_iter().partition(|it| it.is_tolerant(suite(params)));
+        verdict::report(&tolerant, "during the faults");
+        for failure in excused {
+            note_excuse(Excuse::TestDuringFaults);
+            self.interrupted.entry(failure.name().to_owned()).or_insert(failure.message);
+        }
+    }
+
+    fn judge_after_heal(&self, params: &Params, result: Executed) {
+        let mut failures = self.after_heal.failures(result);
+        if self.is_unharmed() {
+            return verdict::report_without_faults(&failures);
+        }
+        if !failures.is_empty()
+            && let Some(outage) = self.after_heal.outage(params, 0)
+        {
+            return outage.report("after the heal", &failures);
+        }
+        for failure in &mut failures {
+            failure.was_interrupted =
+                self.interrupted.get(failure.name()).is_some_and(|first| *first != failure.message);
+        }
+        verdict::report(&failures, "after the heal");
+    }
+}
