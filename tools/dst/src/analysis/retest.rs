@@ -9,9 +9,11 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 use anyhow::Result;
+use seedbed::attempt::Points;
 use seedbed::scenario::{Draft, Replay, ScenarioFile, Source};
 use seedbed::system::ObligationKind;
 use seedbed::{Outcome, Report};
+use toolchains::test::suite::{EFFECT, WRONG_EFFECT};
 
 use crate::analysis::rate::MIN_SEEDS;
 use crate::analysis::shrink::passes::firings;
@@ -86,7 +88,7 @@ fn conditions(scenario: &str) -> Option<toml::Table> {
 }
 
 /// Passes the reports of the seeds from `first` on to `take`, until that breaks or a signal arrives. No two of these
-/// seeds share their setup, so that their runs are independent.
+/// seeds share their setup, so that their runs are independent. The seeds that try points are left out.
 ///
 /// # Errors
 ///
@@ -95,13 +97,51 @@ pub(crate) fn sample(
     subject: &Subject<'_>,
     first: u64,
     batch: &Batch,
+    take: impl FnMut(Box<Report>) -> ControlFlow<()>,
+) -> Result<()> {
+    let period = points_per_swarm(subject) + 1;
+    let stride = subject.loaded.scenario.draft().seeds_per_setup().next_multiple_of(period);
+    let first = first.next_multiple_of(period) + period - 1;
+    run_seeds(subject, (first..).step_by(stride as usize), batch, take)
+}
+
+/// The value of `points` in the swarm of an application, and 0 for any other scenario.
+fn points_per_swarm(subject: &Subject<'_>) -> u64 {
+    let task = subject.task();
+    (0..=u64::from(u8::MAX)).find(|seed| !task.plan(*seed).is_ok_and(|plan| plan.run.point.is_some())).unwrap_or(0)
+}
+
+/// Returns the first seeds that try the points of the requests with a name. An edit changes the numbers of the points.
+///
+/// # Errors
+///
+/// If a run cannot be made.
+pub(crate) fn seeds_of_request(subject: &Subject<'_>, name: &str, batch: &Batch) -> Result<Vec<u64>> {
+    let per_swarm @ 1.. = points_per_swarm(subject) else { return Ok(Vec::new()) };
+    let mut points = Points::default();
+    run_seeds(subject, 0..1, batch, |report| {
+        points = report.programs.points.unwrap_or_default();
+        ControlFlow::Continue(())
+    })?;
+    let numbers = (0..).zip(&points.request_of).filter(|(_, request)| points.requests[**request].name == name);
+    Ok(numbers.map(|(number, _)| number + number / per_swarm).collect())
+}
+
+/// Passes the reports of some seeds to `take`, until that breaks or a signal arrives.
+///
+/// # Errors
+///
+/// If a run cannot be made.
+pub(crate) fn run_seeds(
+    subject: &Subject<'_>,
+    seeds: impl IntoIterator<Item = u64>,
+    batch: &Batch,
     mut take: impl FnMut(Box<Report>) -> ControlFlow<()>,
 ) -> Result<()> {
     let tasks = [subject.task()];
-    let stride = subject.loaded.scenario.draft().seeds_per_setup();
-    let mut seeds = (first..).step_by(stride as usize);
+    let mut seeds = seeds.into_iter().peekable();
     let mut flow = ControlFlow::Continue(());
-    while flow.is_continue() && !batch.stop.is_interrupted() {
+    while flow.is_continue() && seeds.peek().is_some() && !batch.stop.is_interrupted() {
         let runs = Vec::from_iter(seeds.by_ref().take(RUNS_OF_BATCH as usize).map(|seed| Run { scenario: 0, seed }));
         let mut invalid = None;
         batch.run(&tasks, &runs, |index, report| {
@@ -159,6 +199,8 @@ pub(crate) struct Evidence<'a> {
     effective: BTreeMap<String, u64>,
     /// How often the check that has found the bug was evaluated, if the runs count that.
     evaluations: Option<u64>,
+    /// Whether any run has tried a point of the request that had the bug.
+    has_disturbed_request: bool,
 }
 
 impl<'a> Evidence<'a> {
@@ -174,12 +216,14 @@ impl<'a> Evidence<'a> {
             required: bug.faults.iter().cloned().collect(),
             effective: BTreeMap::new(),
             evaluations: None,
+            has_disturbed_request: false,
         }
     }
 
     /// Adds a run. Breaks if further runs would be of no use.
     pub(crate) fn add(&mut self, report: Box<Report>) -> ControlFlow<()> {
         self.runs += 1;
+        self.has_disturbed_request |= self.could_show_bug_of_request(&report);
         self.cut_short += u64::from(death::is_cut_short(&report));
         let signature = self.bug.failure.as_deref().unwrap_or_default();
         let without_kind = signature.split_once(':').map_or(signature, |(_, name)| name);
@@ -216,8 +260,21 @@ impl<'a> Evidence<'a> {
         }
     }
 
+    /// Whether a run has tried a point of the bug's request, with the check that has found the bug.
+    fn could_show_bug_of_request(&self, report: &Report) -> bool {
+        let request = report.programs.points.as_ref().map(|points| &points.disturbed_request().name);
+        let needs_effect = self.bug.failure.as_ref().is_some_and(|signature| signature.contains(WRONG_EFFECT));
+        let has_effect = report.obligations.iter().any(|it| it.kind == ObligationKind::Check && it.name == EFFECT);
+        request == self.bug.request.as_ref() && (has_effect || !needs_effect)
+    }
+
     /// Why these runs say nothing about the bug, however many they are.
     pub(crate) fn why_inconclusive(&self) -> Option<String> {
+        if let Some(request) = self.bug.request.as_ref().filter(|_| !self.has_disturbed_request) {
+            return Some(format!(
+                "no run has checked `{request}` as before; restore its test, the swarm and the dumps"
+            ));
+        }
         let runs = count(self.runs, "run");
         let without_verdict = self.runs - self.passed - self.failed_otherwise;
         if self.cut_short >= MAX_CUT_SHORT {
@@ -245,6 +302,10 @@ impl<'a> Evidence<'a> {
 
     /// A fault of the bug that too few passing runs have had. An edit may have made the fault rare, and not the bug.
     pub(crate) fn rare_fault(&self) -> Option<&String> {
+        // Points are enumerated, and not drawn.
+        if self.bug.request.is_some() {
+            return None;
+        }
         self.bug.faults.iter().find(|fault| self.effective.get(*fault).is_none_or(|runs| *runs < MIN_SEEDS))
     }
 

@@ -123,6 +123,10 @@ impl<'a> Retest<'a> {
             return Ok(self.conclude(own, &bug, &evidence, before, None));
         }
 
+        if let Some(request) = &bug.request {
+            return self.try_points(&searched, &bug, request, before);
+        }
+
         let mut independent = before.of_groups(searched.loaded.scenario.draft().seeds_per_setup());
         if independent.failed < ENOUGH_FAILURES && bug.failure.is_some() {
             let measured = self.measure(&searched, &mut bug, ENOUGH_FAILURES - independent.failed)?;
@@ -206,6 +210,21 @@ impl<'a> Retest<'a> {
         Ok(rate)
     }
 
+    /// Tries all points of the request at which the bug was found, which needs no rate.
+    fn try_points(&self, subject: &Subject<'_>, bug: &Replay, request: &str, before: Rate) -> Result<Retested> {
+        let seeds = retest::seeds_of_request(subject, request, self.batch)?;
+        let total = seeds.len() as u64;
+        let mut evidence = Evidence::new(bug, Goal::OneBug);
+        let mut progress = self.console.search(total);
+        progress.now(format!("of {total} points of `{request}`"));
+        retest::run_seeds(subject, seeds, self.batch, |report| {
+            progress.made(1);
+            evidence.add(report)?;
+            continue_if(self.began.elapsed() < self.args.lasts)
+        })?;
+        Ok(self.conclude(subject, bug, &evidence, before, Some(total - evidence.failed_otherwise)))
+    }
+
     fn search<'b>(&self, subject: &Subject<'_>, bug: &'b Replay, needed: u64) -> Result<Evidence<'b>> {
         let mut evidence = Evidence::new(bug, Goal::OneBug);
         let mut progress = self.console.search(needed);
@@ -249,6 +268,7 @@ impl<'a> Retest<'a> {
             passed: evidence.passed,
             failed_otherwise: evidence.failed_otherwise,
             faults: bug.faults.clone(),
+            request: bug.request.clone(),
         }
     }
 

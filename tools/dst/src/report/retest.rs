@@ -37,6 +37,8 @@ pub(crate) struct Retested {
     pub failed_otherwise: u64,
     /// The faults that all its known failures had.
     pub faults: Vec<String>,
+    /// The request whose points were tried, if an attempt has found the bug.
+    pub request: Option<String>,
 }
 
 impl Retested {
@@ -63,9 +65,11 @@ impl Retested {
                 if !self.faults.is_empty() {
                     text += &format!("  its faults still take effect: {}\n", self.faults.join(", "));
                 }
-                format!("FIXED: {} passed, which is enough at that rate", count(self.passed, "seed"))
-                    .green()
-                    .to_string()
+                let why = match &self.request {
+                    Some(request) => format!("and all points of `{request}` were tried"),
+                    None => "which is enough at that rate".to_owned(),
+                };
+                format!("FIXED: {} passed, {why}", count(self.passed, "seed")).green().to_string()
             }
             Answer::Fails { seed, failure, replay } => {
                 text += &format!("  now: {}\n  {}\n", text::one_line(WIDTH - 7, &failure.explanation), replay.cyan());

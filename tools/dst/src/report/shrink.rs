@@ -116,6 +116,8 @@ impl Output<'_> {
         let limit = self.shrunk.limit;
         Some(match self.shrunk.cutoff? {
             Cutoff::Interrupt => format!("the search was interrupted after {runs}"),
+            // Nothing can be removed from an attempt.
+            Cutoff::Runs if self.original.report.programs.points.is_some() => return None,
             Cutoff::Runs => format!("the search was cut short by --shrink-runs {limit}, so try a higher limit"),
             Cutoff::Time => format!("the search ran out of time after {runs}, see --for"),
         })

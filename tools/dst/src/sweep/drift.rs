@@ -66,7 +66,7 @@ impl Drift {
             // These are names in a scenario that is lost.
             bug.faults.clear();
         }
-        let is_shrunk = original.is_some() && entry.loaded.frozen().is_none();
+        let is_shrunk = original.is_some() && entry.loaded.frozen().is_none() && bug.request.is_none();
         let loaded = retest::unpinned(original.unwrap_or_else(|| entry.loaded.clone()), registry)?;
         let mut subject = Subject { loaded, planted: entry.planted.clone() };
 
@@ -74,10 +74,16 @@ impl Drift {
         let mut evidence = Evidence::new(&bug, Goal::AnyFailure);
         let own = batch.observe(&subject.task(), bug.seed, &Capture::default(), drop)?;
         if evidence.add(Box::new(own)).is_continue() {
-            retest::sample(&subject, 0, batch, |report| {
+            let take = |report| {
                 evidence.add(report)?;
                 continue_if(evidence.runs <= MIN_SEEDS)
-            })?;
+            };
+            match &bug.request {
+                Some(request) => {
+                    retest::run_seeds(&subject, retest::seeds_of_request(&subject, request, batch)?, batch, take)?
+                }
+                None => retest::sample(&subject, 0, batch, take)?,
+            }
         }
 
         // A shrunk scenario often has its bug far more frequently than the original. But it has lost settings that

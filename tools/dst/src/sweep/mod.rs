@@ -31,6 +31,7 @@ pub(crate) mod expect;
 pub(crate) mod failure;
 mod host_files;
 pub(crate) mod planted;
+pub(crate) mod points;
 pub(crate) mod probes;
 mod refresh;
 pub(crate) mod results;

@@ -20,6 +20,7 @@ use super::definition::{Definition, Swept};
 use super::drift::Drift;
 use super::failure::{Failure, failure};
 use super::planted::Search;
+use super::points::PointCoverage;
 use super::totals::{Counts, Row, RunError, Totals, Warning, add_excuses};
 use super::unexercised::Unexercised;
 use super::unmatched::UnmatchedReplies;
@@ -232,6 +233,9 @@ pub(crate) struct ScenarioRow {
     /// The replies that matched no pattern, if there are any.
     #[serde(skip_serializing_if = "UnmatchedReplies::is_empty")]
     pub unmatched_replies: UnmatchedReplies,
+    /// The points of its test suite, if any run has tried one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub points: Option<PointCoverage>,
 }
 
 /// The totals of all scenarios of a system.
@@ -434,6 +438,7 @@ fn rows(scenarios: &[Swept], totals: &Totals) -> (Vec<ScenarioRow>, BTreeMap<Str
             vacuous: row.vacuous.clone(),
             is_mostly_vacuous: false,
             unmatched_replies: row.unmatched.clone(),
+            points: row.points.coverage(),
         });
     }
 

@@ -19,6 +19,7 @@ use super::definition::Definition;
 use super::drift::Drift;
 use super::host_files::UsedFiles;
 use super::planted::Search;
+use super::points::TriedPoints;
 use super::unexercised::Unexercised;
 use super::unmatched::UnmatchedReplies;
 use super::vacuous::Vacuous;
@@ -221,6 +222,7 @@ pub(crate) struct Row {
     pub vacuous: Option<Vacuous>,
     /// The replies that matched no pattern.
     pub unmatched: UnmatchedReplies,
+    pub points: TriedPoints,
     pub obligations: Obligations,
     pub excuses: Excuses,
 }
@@ -246,6 +248,7 @@ impl Row {
         self.differing += other.differing;
         self.vacuous = Vacuous::sum(self.vacuous.take(), other.vacuous.clone());
         self.unmatched.add(&other.unmatched);
+        self.points.add(&other.points);
         self.obligations.add(&other.obligations.0);
         add_excuses(&mut self.excuses, other.excuses.clone());
         // Each shard abandons a scenario on its own.

@@ -68,6 +68,8 @@ pub(crate) fn smallest(
     let Report { events, programs, .. } = &failing.report;
     let is_short_race = !programs.preemptions.is_empty() && events + programs.breakpoint_hits <= MAX_WORK_OF_RACE;
     let limit = limit.unwrap_or(if is_short_race { DEFAULT_RUNS_OF_RACE } else { DEFAULT_RUNS });
+    // An attempt has only one fault, and any change of its setup would give its number to another point.
+    let limit = if programs.points.is_some() { 0 } else { limit };
 
     // The search starts from the run with only the planted bugs that its failure needs.
     let Needed { task, innocent } = planted::needed(subject, &failing, batch)?;

@@ -40,9 +40,9 @@ impl<'f> Application<'f> {
     pub(super) fn of(facts: &'f Facts<'f>) -> Option<Application<'f>> {
         let calls = facts.run.has_suite.then(|| calls::of(&facts.run.records[..facts.at]))?;
         let last_execution = facts.events(exchange::is_invocation).next()?;
-        let assertion = facts.failure.mentions.assertion.as_ref().unwrap_or(&facts.failure.explanation);
-        let clues = Clues::of(assertion, &calls, last_execution);
         let first_fault = facts.faults().next().map_or(facts.at, |fault| fault.event);
+        let assertion = facts.failure.mentions.assertion.as_ref().unwrap_or(&facts.failure.explanation);
+        let clues = Clues::of(assertion, &calls, last_execution, first_fault.min(last_execution));
         let interactions = interactions::of(facts, &calls);
         (!interactions.is_empty()).then_some(Application {
             facts,
@@ -65,6 +65,29 @@ impl<'f> Application<'f> {
     /// What is the same for calls that differ only in their values.
     fn kind(&self, call: &Call) -> (&str, &str, String) {
         (self.facts.name(call.caller), self.facts.name(call.callee), shape(&call.request.text))
+    }
+
+    /// The interaction that the one fault of an attempt has hit.
+    pub(super) fn disturbed(&self) -> Option<&Interaction> {
+        self.facts.run.report.programs.points.as_ref()?;
+        self.interactions.iter().rfind(|it| it.events.start <= self.first_fault)
+    }
+
+    /// The interactions that follow one, in their order.
+    pub(super) fn after(&self, interaction: &Interaction) -> impl Iterator<Item = &Interaction> {
+        self.interactions.iter().filter(|it| it.root > interaction.root)
+    }
+
+    /// Whether the assertion has nothing in common with any call.
+    pub(super) fn has_no_clue(&self) -> bool {
+        self.calls.iter().all(|call| self.clues.weight(&call.texts()) == 0)
+    }
+
+    /// The node that was called when the fault of an attempt struck.
+    pub(super) fn disturbed_callee(&self) -> Option<&str> {
+        self.disturbed()?;
+        let call = self.calls.iter().filter(|call| call.end() <= self.first_fault).max_by_key(|call| call.end())?;
+        Some(self.facts.name(call.callee))
     }
 
     /// The interaction in which the failing test has most likely seen what it complains of. If the clues do not decide,
@@ -93,6 +116,9 @@ impl<'f> Application<'f> {
     /// These are the ones whose requests have a strong clue, above all if a fault has hit them, and the one in which
     /// the clues first appear. If no fault has hit any of them, the last interactions that were hit are added.
     pub(super) fn suspects(&self) -> Vec<&Interaction> {
+        if let Some(disturbed) = self.disturbed() {
+            return vec![disturbed];
+        }
         let (strong, records) = (self.clues.strong(), &self.facts.run.records);
         let witness = self.witness().root;
         let earlier = || self.interactions.iter().filter(|it| it.root < witness).rev();

@@ -12,8 +12,9 @@ use crate::base::text;
 pub(super) struct Clues(Vec<(String, usize)>);
 
 impl Clues {
-    /// Finds the clues in an assertion of the execution of the tests that has begun at the event `since`.
-    pub(super) fn of(assertion: &str, calls: &[Call], since: usize) -> Clues {
+    /// Finds the clues in an assertion of the execution of the tests that has begun at the event `since`. The calls before
+    /// the event `usual_until` have met no fault.
+    pub(super) fn of(assertion: &str, calls: &[Call], since: usize, usual_until: usize) -> Clues {
         // The number of a source line is no value.
         let is_place = |word: &str| word.split_once(':').is_some_and(|(file, line)| is_file(file) && !line.is_empty());
         let words = assertion.split_whitespace().filter(|word| !is_place(word));
@@ -22,8 +23,8 @@ impl Clues {
         let mut clues = Vec::from_iter(words.into_iter().filter_map(|word| {
             let with_word = calls.iter().filter(|call| call.texts().iter().any(|text| find(text, word).is_some()));
             let ends = Vec::from_iter(with_word.map(Call::end));
-            // A word without digits is taken for prose, unless it occurs in the calls of the failing execution.
-            let is_clue = *ends.last()? >= since || word.contains(char::is_numeric);
+            // A word without digits is taken for prose, unless it is new in the calls of the failing execution.
+            let is_clue = (*ends.last()? >= since && ends[0] >= usual_until) || word.contains(char::is_numeric);
             is_clue.then(|| (word.to_owned(), word.len().min(12) * (2 * calls.len() / ends.len()).ilog2() as usize))
         }));
         sort::by_key(&mut clues, |(_, weight)| Reverse(*weight));

@@ -28,6 +28,9 @@ pub(super) fn suggestion(facts: &Facts<'_>, application: Option<&Application<'_>
         };
         return suggest("see where the threads wait", failure.at_ns, node, Look::Stacks);
     }
+    if let Some(node) = application.filter(|_| look == Look::Shell).and_then(Application::disturbed_callee) {
+        return suggest("open a shell just before the failure", failure.at_ns, node, Look::Shell);
+    }
     if let Some(call) = application.filter(|_| look == Look::Shell).map(Application::source) {
         let node = facts.name(if call.reply.is_some() { call.callee } else { call.caller });
         return suggest(

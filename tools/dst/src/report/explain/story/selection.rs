@@ -82,8 +82,20 @@ struct Selection<'f, 'a> {
 impl Selection<'_, '_> {
     /// An application outlasts most of its faults, so the requests have priority here.
     fn add_application(&mut self, application: &Application<'_>) {
+        if let Some(disturbed) = application.disturbed() {
+            self.add(1, application.faults(disturbed));
+            self.add(18, application.events(disturbed));
+            for later in application.after(disturbed).take(3) {
+                self.add(4, application.events(later));
+            }
+            return;
+        }
         let (facts, witness, suspects) = (self.facts, application.witness(), application.suspects());
         self.add(8, application.events(witness));
+        // Without a clue, the witness is the request that a fault has hit, and the next one may show the damage.
+        if application.has_no_clue() {
+            self.add(4, application.after(witness).take(1).flat_map(|next| application.events(next)));
+        }
         self.add(14, suspects.iter().take(1).flat_map(|interaction| application.events(interaction)));
         let suspect = suspects.first().unwrap_or(&witness);
         self.add(2, application.delayed_calls(suspect));

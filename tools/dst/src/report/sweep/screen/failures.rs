@@ -80,6 +80,13 @@ fn describe_bug(failure: &Failure, summary: &Summary, width: usize) -> String {
             let lines = failure.explanation.lines().take(LIMIT_LINES);
             lines.map(|line| paragraph(&text::one_line(3 * width, line), width)).collect()
         }
+        // The sentence of an attempt ends with the damage, and the next line says how to accept that.
+        _ if failure.record.request.is_some() => failure
+            .explanation
+            .lines()
+            .take(2)
+            .map(|line| paragraph(&text::one_line(3 * width, line.trim()), width))
+            .collect(),
         FailureKind::Panic { .. } => paragraph(&text::one_line(3 * width, &failure.explanation), width),
         _ => format!("    {}\n", text::one_line(width - 4, &failure.explanation)),
     };

@@ -25,6 +25,7 @@ pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_
     sections.push(systems(summary, width));
     sections.extend(summary.crash_states.map(|states| format!("{states}\n")));
     sections.extend(messages(summary));
+    sections.extend(summary.scenarios.iter().filter_map(|row| points(row, is_verbose)));
     if is_verbose {
         sections.extend(details::sections(summary, registry, width));
     }
@@ -58,6 +59,26 @@ fn systems(summary: &Summary, width: usize) -> String {
         cells
     });
     numbers(&titles, rows, width) + &format!("{}\n", metrics::HEADLINES.dimmed())
+}
+
+/// How far the sweep has come with the points of a test suite.
+fn points(row: &ScenarioRow, is_verbose: bool) -> Option<String> {
+    let points = row.points.as_ref()?;
+    let mut text = format!("tried {} of {} in {}\n", points.tried, count(points.total as u64, "point"), row.path);
+    for (title, names) in [
+        ("met no fault yet", &points.undisturbed),
+        ("met no fault, for lack of calls between services", &points.without_points),
+    ] {
+        text += &match names.as_slice() {
+            [] => continue,
+            [first, _, _, ..] if !is_verbose => {
+                format!("  {title}: {first} and {} more (see --verbose)\n", names.len() - 1)
+            }
+            [only] => format!("  {title}: {only}\n"),
+            _ => format!("  {title}:\n    {}\n", names.join("\n    ")),
+        };
+    }
+    Some(text)
 }
 
 /// For Maelstrom scenarios, the figures by which the Gossip Glomers challenges are graded, under Maelstrom's names for
