@@ -86,6 +86,9 @@ pub(crate) struct NewScenarioArgs {
     /// The server, if the scenario is to name its programs.
     #[command(flatten)]
     pub server: programs::ServerArgs,
+    /// The service of the tests, if the scenario is imported.
+    #[command(flatten)]
+    pub suite: compose::SuiteArgs,
 }
 
 fn system_help() -> String {
@@ -150,7 +153,12 @@ fn write_scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Con
         return Err(BadInput::error(format!("unknown system `{}`", args.system), help));
     } else if (is_preset || is_import) && args.no_swarm {
         return Err(BadInput::error("a preset or an import already defines its faults", "remove --no-swarm"));
-    } else if args.system != programs::SYSTEM && !args.server.command.is_empty() {
+    } else if !is_import && args.suite.service().is_some() {
+        return Err(BadInput::error(
+            format!("`{}` has no services", args.system),
+            "name a Compose file, or remove --service and --exec",
+        ));
+    } else if args.system != programs::SYSTEM && args.suite.service().is_none() && !args.server.command.is_empty() {
         return Err(BadInput::error(
             format!("`{}` does not take a command", args.system),
             "to test your own server, use the system `programs`",
@@ -171,7 +179,7 @@ fn write_scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Con
         Some(entry) => scenario::swarm(entry)?.to_string(),
         None if is_preset => presets::scenario(&args.system)?,
         None if is_import => {
-            let scenario = compose::scenario(args.system.as_ref())?;
+            let scenario = compose::scenario(args.system.as_ref(), &args.suite, &args.server.command)?;
             scenario.comments[&Part::System].lines().for_each(|line| console.say(&format!("{line}\n")));
             scenario.to_string()
         }

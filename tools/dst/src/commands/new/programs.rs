@@ -33,15 +33,15 @@ TLS certificates must be valid on the `date`. `quiet` is how long the server may
 #[command(next_help_heading = "Options for the system `programs`")]
 pub(crate) struct ServerArgs {
     /// The TCP port on which the server listens
-    #[arg(long, requires = "command", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, group = "place", requires = "command", value_parser = clap::value_parser!(u16).range(1..))]
     port: Option<u16>,
     /// How to exercise the server: `redis` or `http` sends requests in that protocol, and `connect` checks only that
     /// the server recovers. Any other value is a client program, which receives HOST:PORT and its own name as arguments
     /// and prints a history [default: connect]
-    #[arg(long, requires = "command")]
+    #[arg(long, requires = "port")]
     client: Option<String>,
-    /// The command that starts the server, with its arguments
-    #[arg(last = true, value_name = "COMMAND", requires = "port")]
+    /// The command that starts the server, with its arguments; for a Compose file, the command that runs the tests
+    #[arg(last = true, value_name = "COMMAND", requires = "place")]
     pub command: Vec<String>,
 }
 

@@ -67,14 +67,14 @@ fn the_first_version_of_compose_is_refused() {
 fn each_key_that_cannot_be_honoured_is_named_and_nothing_is_written() {
     let project = Project::new();
     let services = json!({
-        "a": { "scale": 2, "volumes": [{ "type": "volume", "source": "v", "target": "/data" }] },
+        "a": { "volumes": [{ "type": "bind", "source": "/run/docker.sock", "target": "/data" }] },
         "b": { "network_mode": "host", "future": 1, "networks": { "default": { "ipv4_address": "10.1.1.1" } } },
         "c": { "healthcheck": { "disable": true } },
         "d": { "depends_on": { "c": { "condition": "service_healthy" } } },
     });
     project.write("c.json", json!({ "services": services }).to_string());
     let keys =
-        ["a.volumes (/data)", "cannot share", "b.network_mode", "b.future", "b.networks.ipv4_address", "c.healthcheck"];
+        ["a.volumes (/data)", "daemons", "b.network_mode", "b.future", "b.networks.ipv4_address", "c.healthcheck"];
     assert_has(&project.error("new scenario c.json app"), &keys);
     assert!(!project.path("scenarios").exists());
 }
@@ -151,13 +151,61 @@ fn each_service_becomes_a_role() {
 
 #[test]
 #[ignore = "needs Docker Compose: .ci/run shop"]
-fn an_unset_variable_and_a_cycle_are_errors() {
+fn variables_profiles_and_cycles_are_treated_as_by_compose() {
     let project = Project::new();
-    for (services, expected) in [
-        ("a: { image: 'a:${NO_SUCH_TAG}' }", "not set: NO_SUCH_TAG"),
-        ("a: { image: a, depends_on: [b] }, b: { image: b, depends_on: [a] }", "cycle"),
-    ] {
-        project.write("compose.yaml", format!("services: {{ {services} }}"));
-        assert_has(&project.error("new scenario compose.yaml app"), &[expected]);
-    }
+    project.image(json!({}), &[]);
+    project.write("compose.yaml", "services: { a: { image: a, depends_on: [b] }, b: { image: b, depends_on: [a] } }");
+    assert_has(&project.error("new scenario compose.yaml app"), &["cycle"]);
+
+    project.write(".env", "COMPOSE_PROFILES=web");
+    project.write("compose.yaml", "services: { web: { image: './layout${NO_SUCH_TAG}', profiles: [web] } }");
+    assert_has(&import(&project, "compose.yaml").0, &["[system.roles.web]", "#     $NO_SUCH_TAG"]);
+}
+
+#[test]
+fn a_test_command_gets_a_report_and_only_the_services_that_it_needs() {
+    let project = Project::new();
+    let on_db = json!({ "db": { "condition": "service_started" } });
+    let services = json!({
+        "api": { "image": "app", "depends_on": on_db, "environment": { "MAIL": "smtp://mail:25" }, "expose": ["80"] },
+        "worker": { "image": "app", "build": {}, "depends_on": on_db },
+        "db": { "image": "library/postgres:16" },
+        "mail": { "image": "mail" },
+        "admin": { "image": "adminer", "depends_on": on_db },
+        "browser": { "image": "app", "ipc": "host", "depends_on": on_db },
+    });
+    project.write("c.json", json!({ "services": services }).to_string());
+    assert_has(&project.error("new scenario c.json app --service apl -- pytest"), &["did you mean `api`"]);
+    assert_has(&project.error("new scenario c.json app --service api -- make test"), &["JUNIT_REPORT"]);
+
+    project.dst("new scenario c.json app --exec api -- python -m pytest tests").expect(0);
+    let text = fs::read_to_string(project.path(SCENARIO)).unwrap();
+    let scenario: Table = text.parse().unwrap();
+    let roles = scenario["system"]["roles"].as_table().unwrap();
+    assert_eq!(Vec::from_iter(roles.keys()), ["api", "client", "db", "mail", "worker"]);
+    assert_eq!(roles["client"]["tests"], toml! { report = "/tmp/report.xml" forward.api = [80] }.into());
+    assert_has(
+        &text,
+        &[r#""pytest", "--junitxml=/tmp/report.xml", "tests""#, r#"["api", "worker"]"#, "dumps/postgres.sh"],
+    );
+}
+
+#[test]
+fn a_run_says_when_a_node_misses_a_file_of_a_shared_volume() {
+    let project = Project::new();
+    project.image(json!({ "Entrypoint": ["sh", "-c"] }), &[]);
+    let volume = |target| json!([{ "type": "volume", "source": "v", "target": target }]);
+    let services = json!({
+        "writer": { "image": "./layout", "command": ["echo 1 >/out/file"], "volumes": volume("/out") },
+        "reader": {
+            "image": "./layout",
+            "command": ["cat /in/file"],
+            "volumes": volume("/in"),
+            "depends_on": { "writer": { "condition": "service_completed_successfully" } },
+        },
+    });
+    project.write("c.json", json!({ "services": services }).to_string());
+    import(&project, "c.json");
+    let ended = project.dst(&format!("replay {SCENARIO} 1"));
+    assert_has(&(ended.out + &ended.err.concat()), &["reader-0 has asked for a file in /in that only writer-0 has"]);
 }

@@ -10,7 +10,7 @@ use super::project::Other;
 /// The keys that are left out, with the reasons. A key also stands for all keys that begin like it.
 const LEFT_OUT: [(&[&str], &str); 11] = [
     (
-        &["annotations", "attach", "develop", "expose", "label", "logging", "platform", "pull_", "depends_on.restart"],
+        &["annotations", "attach", "develop", "label", "logging", "platform", "pull_", "depends_on.restart"],
         "it concerns only Docker's own tools",
     ),
     (
@@ -33,10 +33,8 @@ const REFUSED: [(&[&str], &str); 4] = [
     (&["cgroup", "ipc", "network_mode", "pid", "uts"], "a node shares no namespace with another node or the host"),
     (&["device", "gpus", "privileged", "runtime"], "a node has no access to the host's devices or kernel"),
     (&["mac_address", "networks."], "the simulator assigns all addresses; use host names"),
-    (&["volumes_from"], SHARED),
+    (&["volumes_from"], "each node has a disk of its own; list the volumes in `volumes`"),
 ];
-
-pub(super) const SHARED: &str = "nodes cannot share a writable volume, because each has a disk of its own";
 
 /// The full names of keys, by reason.
 type Keys = BTreeMap<&'static str, BTreeSet<String>>;

@@ -4,11 +4,15 @@
 //! |---|---|
 //! | `project` | runs Compose, and reads its output |
 //! | `findings` | the keys that are left out or refused |
-//! | `role`, `volumes` | the role of a service, and its files |
+//! | `suite`, `selection` | the service of the tests; the servers that are imported |
+//! | `role`, `volumes`, `dumps` | the role of a service, its files, and its dump |
 
+mod dumps;
 mod findings;
 mod project;
 mod role;
+mod selection;
+mod suite;
 mod volumes;
 
 use std::collections::BTreeSet;
@@ -16,28 +20,26 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
-use regex_lite::Regex;
+
 use seedbed::scenario::{Part, ScenarioFile};
 use toml::{Table, toml};
 
 use self::findings::Findings;
-use self::project::{Healthcheck, Project, Service};
+use self::project::{Healthcheck, Project};
 use self::role::{CLIENT, Converter, role_name};
+pub(super) use self::suite::SuiteArgs;
+use self::suite::{Origin, Suite};
 use super::programs::{SYSTEM, tomorrow};
 use crate::base::exit::BadInput;
 use crate::base::files;
 
-/// The options and variables by which pytest, gotestsum, Node.js and Jest are told where to write a JUnit report.
-const REPORT: &str = concat!(
-    "(?:--junit-?xml|--junitfile|--test-reporter-destination|JEST_JUNIT_OUTPUT_FILE|GOTESTSUM_JUNITFILE)",
-    r#"[= ]["']?([^\s"';&|]+)"#
-);
-
 const NO_SUITE: &str = "\
-No service names a JUnit report, so the role `client` is only a placeholder that checks no answer.
-Add an option such as `--junitxml=/tmp/report.xml` to the command of your tests, and import the file again.";
+No service runs tests, so the role `client` is only a placeholder that checks no answer.
+Import the file again with their service and their command, as in `--service api -- pytest tests`.";
 
-const SWARM: &str = "Each run draws a different mix of faults. System calls fail only in the roles of `application`.";
+const SWARM: &str = "\
+With a test suite, `points` runs each try one fault at one call between services, and then one draws a mix of faults.
+System calls fail only in the roles of `application`.";
 
 const RUN: &str = "\
 Each group of `seeds_per_setup` runs starts the services only once. TLS certificates must be valid on the `date`.
@@ -51,26 +53,33 @@ pub(super) fn is_compose_file(argument: &str) -> bool {
 ///
 /// # Errors
 ///
-/// If Compose is missing or rejects the file, a variable is not set, or a key is refused.
-pub(super) fn scenario(file: &Path) -> Result<ScenarioFile> {
+/// If Compose is missing or rejects the file, the command is no test suite, or a key is refused.
+pub(super) fn scenario(file: &Path, args: &SuiteArgs, command: &[String]) -> Result<ScenarioFile> {
     let mut project = Project::read(file)?;
     let mut findings = Findings::default();
-    let mut scaled_up = project.services.iter().filter(|(_, service)| service.replicas() > 0);
-    let suite = scaled_up.find_map(|(name, service)| Some((name.clone(), report_of(service)?)));
-    let suite_name = suite.as_ref().map(|(name, _)| name);
-    select_services(&mut project, suite_name, &mut findings);
+    let directory = files::directory(file);
+    let suite = Suite::of(&project, args, command)?;
+    let refused = refused_services(&project, directory);
+    // The service that builds an image may be left out.
+    let own = BTreeSet::from_iter(project.services.keys().filter(|name| project.is_application(name)).cloned());
+    selection::select(&mut project, suite.as_ref(), args.service().is_some(), &refused, &mut findings);
     check_top_level(&project, &mut findings);
 
     let mut roles = Table::new();
+    if let Some(suite @ Suite { name, service, .. }) = &suite {
+        let converter = Converter { project: &project, directory, name, service, findings: &mut findings };
+        roles.insert(CLIENT.to_owned(), converter.client(suite).into());
+    }
     let mut application = Vec::new();
     for (name, service) in &project.services {
-        let directory = files::directory(file);
-        let converter = Converter { project: &project, directory, name, service, findings: &mut findings };
-        let (role, keys) = match &suite {
-            Some((suite, report)) if suite == name => (CLIENT.to_owned(), converter.client(report)),
-            _ => (role_name(name), converter.server()),
-        };
-        if service.build.is_some() && role != CLIENT {
+        let origin = suite.as_ref().filter(|suite| suite.name == *name).map(|suite| suite.origin);
+        if origin == Some(Origin::OwnService) {
+            continue;
+        }
+        let role = role_name(name);
+        let keys =
+            Converter { project: &project, directory, name, service, findings: &mut findings }.server(suite.as_ref());
+        if own.contains(name) || origin.is_some() {
             application.push(role.clone());
         }
         if roles.insert(role, keys.into()).is_some() {
@@ -94,13 +103,17 @@ pub(super) fn scenario(file: &Path) -> Result<ScenarioFile> {
         remarks.push(NO_SUITE.to_owned());
         roles.insert(CLIENT.to_owned(), placeholder_client(&project).into());
     }
+    let mut swarm = toml! { application = application };
+    swarm.extend(suite.iter().map(|suite| ("points".to_owned(), suite.points_per_swarm().into())));
     let date = tomorrow();
+    // One setup should last for all points of a suite.
+    let seeds_per_setup = if suite.is_some() { 1000 } else { 50 };
     let setup_timeout = format!("{}s", setup_timeout(&project).as_secs());
     Ok(ScenarioFile {
         description: format!("The services of {}", file.display()),
         system: toml! { name = SYSTEM roles = roles },
-        swarm: Some(toml! { application = application }),
-        run: toml! { setup_timeout = setup_timeout seeds_per_setup = 50 quiet = "120s" date = date },
+        swarm: Some(swarm),
+        run: toml! { setup_timeout = setup_timeout seeds_per_setup = seeds_per_setup quiet = "120s" date = date },
         comments: [(Part::System, remarks.join("\n")), (Part::Swarm, SWARM.into()), (Part::Run, RUN.into())].into(),
         ..ScenarioFile::default()
     })
@@ -113,36 +126,24 @@ fn setup_timeout(project: &Project) -> Duration {
     Duration::from_secs(120) + checks.map(|check| 2 * check.first_interval().duration()).sum::<Duration>()
 }
 
-/// The path of the JUnit report that a service writes, if it is a test suite.
-fn report_of(service: &Service) -> Option<String> {
-    let variables = service.environment.iter().filter_map(|(name, value)| Some(format!("{name}={}", value.as_ref()?)));
-    let words = Vec::from_iter(service.entrypoint.iter().chain(&service.command).flatten().cloned().chain(variables));
-    let (pattern, line) = (Regex::new(REPORT).expect("the pattern is valid"), words.join(" "));
-    pattern.captures_iter(&line).map(|found| found[1].to_owned()).find(|path| path != "stdout" && path != "stderr")
-}
-
-/// Keeps the services that `docker compose up` would start, the test suite, and all that these require.
-fn select_services(project: &mut Project, suite: Option<&String>, findings: &mut Findings) {
-    let active = std::env::var("COMPOSE_PROFILES").unwrap_or_default();
-    let is_active = |profile: &String| active.split(',').any(|active| active == profile || active == "*");
-    let enabled = project.services.iter().filter(|(_, it)| it.profiles.is_empty() || it.profiles.iter().any(is_active));
-    let mut pending = Vec::from_iter(enabled.map(|(name, _)| name).chain(suite));
-    let mut kept = BTreeSet::new();
-    while let Some(name) = pending.pop() {
-        if let Some(service) = project.services.get(name).filter(|service| service.replicas() > 0)
-            && kept.insert(name.clone())
-        {
-            pending
-                .extend(service.depends_on.iter().filter(|(_, it)| it.required != Some(false)).map(|(name, _)| name));
+/// The services that have a key which cannot be honoured.
+fn refused_services(project: &Project, directory: &Path) -> BTreeSet<String> {
+    let mut refused = BTreeSet::new();
+    for (name, service) in &project.services {
+        let mut findings = Findings::default();
+        Converter { project, directory, name, service, findings: &mut findings }.server(None);
+        if !findings.refusals.is_empty() {
+            refused.insert(name.clone());
         }
     }
-    for (name, _) in project.services.extract_if(.., |name, _| !kept.contains(name)) {
-        findings.note(format!("services.{name}"), "it has no replicas, or none of the profiles in COMPOSE_PROFILES");
-    }
+    refused
 }
 
 fn check_top_level(project: &Project, findings: &mut Findings) {
     findings.add("", "", &project.other);
+    for name in &project.unset {
+        findings.note(format!("${name}"), "the variable is not set, so Compose takes an empty string");
+    }
     if project.services.is_empty() {
         findings.refuse("services".to_owned(), "no service would start; check COMPOSE_PROFILES");
     }

@@ -1,13 +1,13 @@
 //! The output of `docker compose config --format json`, in which files are merged, variables are replaced, and each key
 //! has its long form. The fields named `other` collect the keys that are not converted.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Result;
-use check::sort;
+
 use regex_lite::Regex;
 use seedbed::Time;
 use serde::Deserialize;
@@ -16,7 +16,7 @@ use crate::base::exit::BadInput;
 
 pub(super) type Other = BTreeMap<String, serde_json::Value>;
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Project {
     pub name: String,
@@ -25,11 +25,17 @@ pub(super) struct Project {
     pub volumes: BTreeMap<String, Other>,
     pub secrets: BTreeMap<String, Contents>,
     pub configs: BTreeMap<String, Contents>,
+    /// The services that have none of the active profiles.
+    #[serde(skip)]
+    inactive: Vec<String>,
+    /// The variables that the file uses and that have no value.
+    #[serde(skip)]
+    pub unset: Vec<String>,
     #[serde(flatten)]
     pub other: Other,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Service {
     pub image: Option<String>,
@@ -50,6 +56,7 @@ pub(super) struct Service {
     pub networks: BTreeMap<String, Option<Attachment>>,
     pub links: Vec<String>,
     pub ports: Vec<Port>,
+    pub expose: Vec<String>,
     pub restart: Option<String>,
     pub tty: bool,
     pub scale: Option<u32>,
@@ -60,12 +67,18 @@ pub(super) struct Service {
 }
 
 impl Service {
+    pub(super) fn tcp_ports(&self) -> Vec<u32> {
+        let published = self.ports.iter().filter(|port| port.protocol == "tcp").map(|port| port.target.into());
+        let exposed = self.expose.iter().filter_map(|port| port.trim_end_matches("/tcp").parse::<u32>().ok());
+        BTreeSet::from_iter(published.chain(exposed)).into_iter().collect()
+    }
+
     pub(super) fn replicas(&self) -> u32 {
         self.scale.or(self.deploy.replicas).unwrap_or(1)
     }
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Mount {
     #[serde(rename = "type")]
@@ -78,14 +91,14 @@ pub(super) struct Mount {
 }
 
 /// A secret or a configuration file.
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 pub(super) struct Contents {
     pub file: Option<PathBuf>,
     pub content: Option<String>,
 }
 
 /// A service's use of such a file.
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 pub(super) struct Grant {
     pub source: String,
     pub target: Option<String>,
@@ -93,7 +106,7 @@ pub(super) struct Grant {
     pub other: Other,
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 pub(super) struct Dependency {
     pub condition: Condition,
     pub required: Option<bool>,
@@ -111,7 +124,7 @@ pub(super) enum Condition {
     Completed,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Healthcheck {
     pub test: Vec<String>,
@@ -139,7 +152,7 @@ pub(super) fn unless_zero(duration: Option<Time>) -> Option<Time> {
     duration.filter(|duration| duration.nanos() > 0)
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 pub(super) struct Attachment {
     #[serde(default)]
     pub aliases: Vec<String>,
@@ -147,13 +160,13 @@ pub(super) struct Attachment {
     pub other: Other,
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 pub(super) struct Port {
     pub target: u16,
     pub protocol: String,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 pub(super) struct Deploy {
     pub replicas: Option<u32>,
     pub restart_policy: Option<RestartPolicy>,
@@ -161,7 +174,7 @@ pub(super) struct Deploy {
     pub other: Other,
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 pub(super) struct RestartPolicy {
     pub condition: Option<String>,
     #[serde(flatten)]
@@ -174,7 +187,39 @@ impl Project {
         let shown = file.display();
         let text = fs::read_to_string(file)
             .map_err(|error| BadInput::error(format!("cannot read `{shown}`: {error}"), "correct the path"))?;
-        let json = if file.extension().is_some_and(|it| it == "json") { text } else { normalize(file)? };
+        // Compose has already applied the profiles to what it has printed.
+        if file.extension().is_some_and(|it| it == "json") {
+            return Project::parse(file, &text);
+        }
+        let all = config(file, &["--profile", "*", "config", "--format", "json"])?;
+        let mut project = Project::parse(file, &all.output)?;
+        project.unset = all.unset;
+        if project.services.values().any(|service| !service.profiles.is_empty()) {
+            // Compose refuses this if an active service depends on an inactive one. No profile counts as active then.
+            let active = config(file, &["config", "--services"]).map(|printed| printed.output).unwrap_or_default();
+            let inactive = project
+                .services
+                .iter()
+                .filter(|(name, it)| !it.profiles.is_empty() && active.lines().all(|line| line != *name));
+            project.inactive = inactive.map(|(name, _)| name.clone()).collect();
+        }
+        Ok(project)
+    }
+
+    /// Whether `docker compose up` starts a service.
+    pub(super) fn is_enabled(&self, name: &str) -> bool {
+        self.services[name].replicas() > 0 && self.inactive.iter().all(|inactive| inactive != name)
+    }
+
+    /// Whether a service runs an image that the project builds.
+    pub(super) fn is_application(&self, name: &str) -> bool {
+        let Service { build, image, .. } = &self.services[name];
+        build.is_some()
+            || (image.is_some() && self.services.values().any(|other| other.build.is_some() && other.image == *image))
+    }
+
+    fn parse(file: &Path, json: &str) -> Result<Project> {
+        let shown = file.display();
         // Compose doubles each `$`, so that it could read its own output.
         serde_json::from_str(&json.replace("$$", "$")).map_err(|error| {
             let help = "expected the output of `docker compose config --format json`, from version 2 or later";
@@ -183,8 +228,14 @@ impl Project {
     }
 }
 
-/// Runs Compose on a file and its override file, with all profiles.
-fn normalize(file: &Path) -> Result<String> {
+/// What Compose has printed, and the variables that it has found unset.
+struct Printed {
+    output: String,
+    unset: Vec<String>,
+}
+
+/// Runs Compose on a file and its override file.
+fn config(file: &Path, args: &[&str]) -> Result<Printed> {
     let mut compose = compose()?;
     compose.arg("--file").arg(file);
     if let Some(path) =
@@ -192,24 +243,18 @@ fn normalize(file: &Path) -> Result<String> {
     {
         compose.arg("--file").arg(path);
     }
-    let output = compose.args(["--profile", "*", "config", "--format", "json"]).output()?;
+    let output = compose.args(args).output()?;
     let messages = String::from_utf8_lossy(&output.stderr);
 
     // Compose only warns, and takes an empty string.
     let warning = Regex::new(r#"(\w+)\\?" variable is not set"#).expect("the pattern is valid");
-    let mut unset = Vec::from_iter(warning.captures_iter(&messages).map(|found| found[1].to_owned()));
-    sort::ascending(&mut unset);
-    unset.dedup();
-    if !unset.is_empty() {
-        let title = format!("`{}` uses variables that are not set: {}", file.display(), unset.join(", "));
-        return Err(BadInput::error(title, "set them in the environment or in `.env`, if only to an empty value"));
-    }
+    let unset = Vec::from_iter(warning.captures_iter(&messages).map(|found| found[1].to_owned()));
     if !output.status.success() {
         let errors = Vec::from_iter(messages.trim().lines().filter(|line| !line.contains("level=warning")));
         let title = format!("Compose rejects `{}`: {}", file.display(), errors.join("\n"));
         return Err(BadInput::error(title, "correct this, so that `docker compose config` accepts the file"));
     }
-    Ok(String::from_utf8(output.stdout)?)
+    Ok(Printed { output: String::from_utf8(output.stdout)?, unset })
 }
 
 /// The command of Compose, which is either a plugin of Docker or an executable of its own.

@@ -4,13 +4,19 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use regex_lite::Regex;
+use seedbed::scenario::Presets;
 use seedbed::system::TARGET_KEYWORDS;
 use toml::{Table, Value, toml};
 
+use super::dumps;
 use super::findings::Findings;
 use super::project::{Condition, Healthcheck, Other, Project, Service, unless_zero};
+use super::suite::{Origin, Suite};
 
 pub(super) const CLIENT: &str = "client";
+
+/// The path of the script for a dump on its node.
+const DUMP: &str = "/seedbed/dump.sh";
 
 pub(super) struct Converter<'a> {
     pub project: &'a Project,
@@ -22,7 +28,7 @@ pub(super) struct Converter<'a> {
 }
 
 impl Converter<'_> {
-    pub(super) fn server(mut self) -> Table {
+    pub(super) fn server(mut self, suite: Option<&Suite>) -> Table {
         let mut role = self.common(&role_name(self.name));
         let mut depends_on = Table::new();
         for (name, dependency) in self.service.depends_on.iter().filter(|it| self.project.services.contains_key(it.0)) {
@@ -34,21 +40,35 @@ impl Converter<'_> {
         set(&mut role, "ready", self.ready());
         set(&mut role, "restart_on_exit", self.restarts().then_some(true));
         set(&mut role, "terminal", Some(self.service.tty));
+        if suite.is_some_and(|suite| suite.origin == Origin::Exec && suite.name == self.name) {
+            set(&mut role, "publish", Some(self.service.tcp_ports()));
+        }
+        if let Some(script) = suite.and_then(|_| dumps::script_for(self.service)) {
+            let mut files = self.files();
+            let include = format!("{}/dumps/{script}", Presets::DIRECTORY);
+            files.insert(DUMP.to_owned(), toml! { include = include }.into());
+            role.extend(toml! { files = files dump = { run = ["sh", DUMP], timeout = "10s" } });
+        }
         role
     }
 
     /// The role of the test suite. It needs no `depends_on`, since it starts when all servers are ready.
-    pub(super) fn client(mut self, report: &str) -> Table {
+    pub(super) fn client(mut self, suite: &Suite) -> Table {
         let mut role = self.common(CLIENT);
-        let report = Path::new(self.service.working_dir.as_deref().unwrap_or_default()).join(report);
+        let report = Path::new(self.service.working_dir.as_deref().unwrap_or_default()).join(&suite.report);
         if report.is_relative() {
             self.findings.refuse(
                 self.key("command"),
                 "the path of the JUnit report must be absolute, unless `working_dir` is set",
             );
         }
-        for (name, _) in self.project.services.iter().filter(|(_, it)| it.depends_on.contains_key(self.name)) {
-            self.findings.refuse(format!("services.{name}.depends_on"), "the tests start after all other services");
+        if suite.origin == Origin::OwnService {
+            for (name, _) in self.project.services.iter().filter(|(_, it)| it.depends_on.contains_key(self.name)) {
+                self.findings.refuse(format!("services.{name}.depends_on"), "the tests start after all other services");
+            }
+        } else {
+            // These names belong to the server.
+            role.remove("aliases");
         }
         for (key, is_set) in [("restart", self.restarts()), ("healthcheck", self.service.healthcheck.is_some())] {
             if is_set {
@@ -57,7 +77,16 @@ impl Converter<'_> {
         }
         let report = report.display().to_string();
         set(&mut role, "terminal", self.service.tty.then_some(true));
-        role.extend(toml! { tests.report = report });
+        let mut tests = toml! { report = report };
+        if suite.origin == Origin::Exec {
+            let ports = self.project.services.get(self.name).map(Service::tcp_ports).unwrap_or_default();
+            if ports.is_empty() {
+                self.findings
+                    .note(self.key("expose"), "the tests reach only the ports in `ports` and `expose` on 127.0.0.1");
+            }
+            set(&mut tests, "forward", Some(Table::from_iter([(role_name(self.name), ports.into())])));
+        }
+        set(&mut role, "tests", Some(tests));
         role
     }
 
@@ -109,6 +138,7 @@ impl Converter<'_> {
         set(&mut role, "hostname", service.hostname.clone());
         set(&mut role, "aliases", Some(self.aliases(role_name)));
         set(&mut role, "files", Some(self.files()));
+        set(&mut role, "shared_volumes", Some(self.shared_volumes()));
         role
     }
 
@@ -172,8 +202,8 @@ impl Converter<'_> {
 }
 
 /// All names that Docker resolves to a service.
-fn names_of<'a>(project: &'a Project, name: &'a str) -> BTreeSet<&'a str> {
-    let service = &project.services[name];
+pub(super) fn names_of<'a>(project: &'a Project, name: &'a str) -> BTreeSet<&'a str> {
+    let Some(service) = project.services.get(name) else { return BTreeSet::new() };
     let aliases = service.networks.values().flatten().flat_map(|attachment| &attachment.aliases);
     let links = project.services.values().flat_map(|other| &other.links);
     let linked = links.filter_map(|link| link.strip_prefix(name)?.strip_prefix(':'));

@@ -4,7 +4,6 @@ use std::path::Path;
 
 use toml::{Table, Value, toml};
 
-use super::findings::SHARED;
 use super::project::{Contents, Mount};
 use super::role::{Converter, host_path, literal};
 
@@ -12,6 +11,8 @@ use super::role::{Converter, host_path, literal};
 const OF_RUNNING_HOST: [&str; 5] = ["/dev", "/proc", "/run", "/sys", "/var/run"];
 
 const TIME_ZONE: [&str; 2] = ["/etc/localtime", "/etc/timezone"];
+
+const SHARED: &str = "each node has its own copy, and does not see the changes of the others";
 
 const IN_MEMORY: &str = "it becomes a directory on the disk, which survives a restart";
 
@@ -53,6 +54,14 @@ impl Converter<'_> {
         files
     }
 
+    /// The name of each shared volume, by its path.
+    pub(super) fn shared_volumes(&self) -> Table {
+        let shared = self.service.volumes.iter().filter(|mount| self.is_shared(mount));
+        shared
+            .filter_map(|mount| Some((mount.target.clone(), host_path(mount.source.as_ref()?.as_ref()).into())))
+            .collect()
+    }
+
     /// The entry for a mount, if it gets one. An error is the reason for a refusal.
     fn entry(&mut self, mount: &Mount, key: String) -> Result<Option<Table>, &'static str> {
         let mut read_only = self.service.volumes.iter().filter(|it| it.read_only && it.kind == "bind");
@@ -78,11 +87,11 @@ impl Converter<'_> {
                     self.findings.note(key.clone(), HAS_OUTPUT);
                 }
                 if self.is_shared(mount) {
-                    self.findings.note(key, "each node has its own copy, and does not see the changes of the others");
+                    self.findings.note(key, SHARED);
                 }
                 return Ok(Some(entry));
             }
-            "bind" | "volume" if self.is_shared(mount) => return Err(SHARED),
+            "bind" | "volume" if self.is_shared(mount) => self.findings.note(key, SHARED),
             "bind" => self.findings.note(key, "the host has no files there, so it becomes a new volume"),
             "volume" if mount.read_only => self.findings.note(key, "a volume is always writable"),
             "volume" => {}
