@@ -29,6 +29,8 @@ mod moments;
 mod outputs;
 mod panics;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod points;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod programs;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod races;

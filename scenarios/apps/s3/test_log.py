@@ -1,0 +1,9 @@
+import uuid
+from urllib.request import urlopen
+
+
+def test_entries_keep_their_order():
+    log = f"http://writer/{uuid.uuid4()}"
+    for text in [b"first", b"second"]:
+        urlopen(log, text, timeout=60)
+    assert urlopen(log, timeout=60).read() == b"first,second"

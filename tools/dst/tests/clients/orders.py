@@ -1,0 +1,105 @@
+"""An API on Redis with planted bugs, and its tests for pytest. The variable CASE lists the variants."""
+
+import contextlib
+import os
+import random
+import socket
+import threading
+import time
+from urllib.request import urlopen
+from wsgiref.simple_server import make_server
+
+CASE = os.environ["CASE"].split()
+broken = threading.Event()
+
+
+def redis(command, host="db"):
+    if broken.is_set():
+        raise OSError("the connection is closed")
+    try:
+        with socket.create_connection((host, 6379), timeout=5) as connection:
+            connection.sendall(command.encode() + b"\r\n")
+            reply = connection.recv(100)
+        if not reply:
+            raise OSError("there was no reply")
+        return reply[1:].strip()
+    except OSError:
+        if "stays-broken" in CASE:
+            broken.set()
+        raise
+
+
+def store(cart):
+    if "mysql" not in CASE:
+        return redis(f"RPUSH {cart} order")
+    import pymysql
+
+    connection = pymysql.connect(host="sql", user="user", database="shop")
+    connection.cursor().execute("INSERT INTO orders VALUES (%s)", [cart])
+    connection.commit()
+
+
+def order(cart):
+    try:
+        store(cart)
+    except Exception:
+        if "retry" not in CASE:
+            raise
+        store(cart)
+    if "two-steps" in CASE:
+        redis(f"SADD carts {cart}")
+    if "two-stores" in CASE:
+        redis(f"SADD carts {cart}", host="index")
+    with contextlib.suppress(OSError):
+        if "audit" in CASE:
+            redis(f"RPUSH audit {cart}")
+        if "noise" in CASE:
+            redis(f"SET cached:{cart} 1 EX 999")
+            redis(f"SET link:{''.join(random.SystemRandom().choices('ghijklmnop', k=9))} 1")
+
+
+def beat():
+    while "noise" in CASE:
+        time.sleep(3)
+        with contextlib.suppress(OSError):
+            redis("RPUSH heartbeats 1")
+
+
+def application(environ, start_response):
+    cart = environ["PATH_INFO"][1:]
+    body = order(cart) if environ["REQUEST_METHOD"] == "POST" else redis(f"LLEN {cart}")
+    start_response("200 OK", [])
+    return [body or b""]
+
+
+def request(method, cart):
+    if "direct" in CASE:
+        return application({"REQUEST_METHOD": method, "PATH_INFO": f"/{cart}"}, print)[0]
+    if "in-process" in CASE:
+        return Client(application).open(f"/{cart}", method=method).data
+    host = "127.0.0.1" if "loopback" in CASE else "api"
+    return urlopen(f"http://{host}/{cart}", b"" if method == "POST" else None).read()
+
+
+if __name__ == "__main__":
+    threading.Thread(target=beat).start()
+    make_server("", 80, application).serve_forever()
+
+import pytest  # noqa: E402
+
+if "in-process" in CASE:
+    from werkzeug.test import Client
+if "marked" in CASE:
+    pytestmark = pytest.mark.seedbed_request
+
+
+@pytest.mark.parametrize("number", range(4))
+def test_order(number):
+    cart = f"cart:{time.time_ns()}"
+    request("POST", cart)
+    assert request("GET", cart) == b"1" or "mysql" in CASE
+    time.sleep(10 * number)
+
+
+def test_nothing():
+    pass

@@ -1,0 +1,165 @@
+//! Attempts at the points of a test suite, with the application of `clients/orders.py`.
+
+use serde_json::Value;
+
+use super::images::Project;
+use crate::dst::applications::BANK;
+use crate::dst::assert_has;
+
+const DUMP: &str = "files.'/dump'.include = '<presets>/dumps/redis.sh'\ndump = 'sh /dump'";
+
+/// Writes `a.toml`, with further keys for the roles of Redis and for the client.
+fn write_orders(project: &Project, case: &str, of_stores: &str, of_client: &str) {
+    let redis = format!(
+        "command = 'redis-server'\nargs = ['--protected-mode', 'no', '--hz', '1']\nready.port = 6379\n{of_stores}"
+    );
+    let python =
+        format!("command = '/usr/bin/python3'\nenv.CASE = '{case}'\nfiles.'/app/orders.py'.include = 'orders.py'");
+    let scenario = format!(
+        "[system]\nname = 'programs'\n[system.roles.db]\n{redis}\n[system.roles.index]\n{redis}\n\
+         [system.roles.api]\n{python}\nargs = ['/app/orders.py']\nready.port = 80\n\
+         [system.roles.client]\n{python}\nworking_dir = '/app'\ntests.report = '/tmp/report'\n\
+         args = ['-m', 'pytest', 'orders.py', '--tb=line', '--junitxml=/tmp/report']\n{of_client}\n\
+         [swarm]\napplication = ['api']\npoints = 99\n[run]\nsetup_timeout = '200s'\nseeds_per_setup = 100\n"
+    );
+    project.write("orders.py", include_str!("../../clients/orders.py"));
+    project.write("a.toml", scenario);
+}
+
+fn orders(case: &str, of_stores: &str, of_client: &str) -> Project {
+    let project = Project::new();
+    write_orders(&project, case, of_stores, of_client);
+    project
+}
+
+#[track_caller]
+fn sweep(project: &Project, seeds: &str, code: i32) -> Value {
+    project.dst(&format!("sweep a.toml --seeds {seeds} --jobs 1 --json")).expect(code).summary()
+}
+
+/// The signature and the explanation of the only bug.
+#[track_caller]
+fn only_bug(project: &Project, seeds: &str) -> String {
+    let summary = sweep(project, seeds, 1);
+    let [bug] = summary["failures"].as_array().unwrap().as_slice() else { panic!("{summary}") };
+    assert_eq!(bug["repeats"], true);
+    format!("{}: {}", bug["signature"].as_str().unwrap(), bug["explanation"].as_str().unwrap())
+}
+
+#[test]
+fn attempts_from_snapshots_are_those_from_the_start_and_shards_add_up() {
+    let project = Project::new();
+    let swarm = "[swarm]\napplication = ['teller']\npoints = 99\n[run]\nseeds_per_setup = 100";
+    project.write("a.toml", format!("[system]\nname = 'programs'\n{}{swarm}", *BANK));
+    let whole = sweep(&project, "40 --verify", 1);
+    assert_has(&whole["failures"].to_string(), &["program:wrong-result:CREDIT to", "wrong balance"]);
+    let points = &whole["scenarios"][0]["points"];
+    assert!(points["total"].as_u64() > Some(10) && points["tried"] == points["total"], "{points}");
+
+    for shard in 1..=2 {
+        project.dst(&format!("sweep a.toml --seeds 40 --shard slice:{shard}/2 --results results"));
+    }
+    assert_eq!(project.dst("merge results --json").expect(1).summary()["scenarios"][0]["points"], *points);
+}
+
+#[test]
+#[ignore = "needs Redis and pytest: .ci/run applications"]
+fn a_duplicate_is_one_bug_that_is_explained_shrunk_and_retested() {
+    let project = orders("retry", DUMP, "");
+    let bug = only_bug(&project, "6");
+    assert_has(&bug, &["program:wrong-effect:POST /*:cart:*", "200 as usual when", "gains 2 rows instead of 1"]);
+
+    project.dst("shrink a.toml 1 -o small.toml").expect(0);
+    let story = project.dst("explain small.toml --text").expect(0).out;
+    assert_has(&story, &["client-0 asks api-0 `POST /cart:", "the reply `:1` is lost", "and gets `:2`"]);
+    let moment = story.split_once("--break-at").unwrap().1.split_once(" -- ").unwrap().0;
+    assert_has(&project.dst(&format!("replay small.toml --break-at{moment} -- sh /dump")).out, &["cart:*\t"]);
+
+    // This edit gives the number of the point to another.
+    write_orders(&project, "retry noise", DUMP, "");
+    assert_has(&project.dst("retest small.toml --jobs 1").expect(1).out, &["STILL FAILS"]);
+    write_orders(&project, "", "", "");
+    assert_has(&project.dst("retest small.toml --jobs 1").expect(4).out, &["no run has checked `POST /*` as before"]);
+}
+
+#[test]
+#[ignore = "needs Redis and pytest: .ci/run applications"]
+fn without_a_dump_a_test_must_pass_if_the_request_has_its_usual_status() {
+    let project = orders("retry loopback", "", "tests.forward.api = [80]");
+    assert_has(&only_bug(&project, "4"), &["program:wrong-result:POST /*", "orders.test_order[0] failed: "]);
+    let points = &sweep(&project, "1", 0)["scenarios"][0]["points"];
+    assert_has(&points["undisturbed"].to_string(), &["test_order[3]"]);
+    assert_eq!(points["without_points"][0], "orders.test_nothing");
+}
+
+#[test]
+#[ignore = "needs Redis and pytest: .ci/run applications"]
+fn keys_that_expire_vary_or_are_exempt_are_not_compared() {
+    assert_has(
+        &only_bug(&orders("audit noise", DUMP, ""), "6"),
+        &["`audit` gains 0 rows", "tests.exempt = ['^audit$']"],
+    );
+    sweep(&orders("audit noise", DUMP, "tests.exempt = ['^audit$']"), "8", 0);
+}
+
+#[test]
+#[ignore = "needs Redis and pytest: .ci/run applications"]
+fn a_partial_effect_is_a_failure_within_one_store_and_a_warning_across_two() {
+    assert_has(&only_bug(&orders("two-steps", DUMP, ""), "3"), &["gets 500", "neither its usual effect nor none"]);
+    assert_has(&sweep(&orders("two-stores", DUMP, ""), "3", 0)["warnings"].to_string(), &["partial effect"]);
+    assert_has(&only_bug(&orders("two-stores", DUMP, "tests.atomic = true"), "3"), &["`carts` gains 0 rows"]);
+}
+
+#[test]
+#[ignore = "needs Redis and pytest: .ci/run applications"]
+fn a_service_that_stays_broken_is_one_bug() {
+    assert_has(&only_bug(&orders("stays-broken", "", ""), "2"), &["program:no-recovery:api", "and 3 more tests"]);
+    assert_has(&only_bug(&orders("stays-broken in-process", "", ""), "2"), &["program:no-recovery:client"]);
+}
+
+#[test]
+#[ignore = "needs Redis and pytest: .ci/run applications"]
+fn a_request_in_the_process_of_the_suite_needs_a_mark() {
+    assert_has(&only_bug(&orders("retry in-process", DUMP, ""), "2"), &["wrong-effect:POST /*", "client-0's `RPUSH"]);
+    assert_has(&only_bug(&orders("retry direct marked", DUMP, ""), "2"), &["wrong-effect:TEST test_order"]);
+    assert_has(&sweep(&orders("retry direct", DUMP, ""), "1", 4).to_string(), &["nothing has talked to api-0"]);
+}
+
+#[test]
+#[ignore = "needs Redis and pytest: .ci/run applications"]
+fn a_malformed_dump_is_an_error_of_the_scenario() {
+    let error = orders("", "dump = 'echo word'", "").dst("replay a.toml 0").expect(2).err.concat();
+    assert_has(&error, &["the dump has failed", "expected a table and a row"]);
+}
+
+const MARIADB: &str = r#"
+[system.roles.sql]
+command = "/usr/sbin/mariadbd"
+args = ["--no-defaults", "--datadir=/data", "--socket=/tmp/socket", "--skip-grant-tables", "--innodb-log-file-size=4M"]
+env.MYSQL_UNIX_PORT = "/tmp/socket"
+files."/data" = {}
+files."/dump".include = "<presets>/dumps/mysql.sh"
+ready.line = "ready for connections"
+after_start = "mariadb -e 'CREATE DATABASE shop; CREATE TABLE shop.orders (cart text)'"
+dump = "sh /dump"
+"#;
+
+#[test]
+#[ignore = "needs MariaDB, Redis and pytest: .ci/run applications"]
+fn the_commits_of_mysql_are_tried_first_and_its_rows_are_counted() {
+    assert_has(
+        &only_bug(&orders("retry mysql", "", MARIADB), "2"),
+        &["`COMMIT` of `INSERT INTO orders`", "`orders` gains 2 rows"],
+    );
+}
+
+#[test]
+#[ignore = "needs MinIO and pytest: .ci/run applications"]
+fn the_writer_on_s3_fails_until_it_recognizes_its_own_entry() {
+    let project = Project::new();
+    let example = concat!("extends = '", env!("CARGO_MANIFEST_DIR"), "/../../scenarios/apps/s3/log.toml'\n");
+    project.write("a.toml", example);
+    assert_has(&only_bug(&project, "2"), &["reply to writer-0's `PUT /logs/*/*`", "first,first,second"]);
+    project.write("a.toml", format!("{example}system.settings.planted = 'none'"));
+    sweep(&project, "14", 0);
+}
