@@ -11,10 +11,9 @@ import (
 
 func serve() {
 	openDatabase(&dialer{remembersAddress: planted("old-address")})
-	route("/health", report("SELECT true"))
-	route("/orders", report("SELECT json_agg(orders ORDER BY id) FROM orders"))
-	route("/products", report("SELECT json_agg(products ORDER BY name) FROM products"))
+	route("/health", health)
 	route("/checkout", checkout)
+	route("/shipped", shipped)
 	route("/price", price)
 	route("/set-price", setPrice)
 	log.Fatal(http.ListenAndServe(":8080", nil))
@@ -44,8 +43,8 @@ func query(statement string, args ...any) (value string, err error) {
 	}
 }
 
-func report(statement string) handler {
-	return func(*http.Request) (string, error) { return query(statement) }
+func health(*http.Request) (string, error) {
+	return query("SELECT true")
 }
 
 func checkout(r *http.Request) (string, error) {
@@ -62,26 +61,29 @@ func checkout(r *http.Request) (string, error) {
 	return id, err
 }
 
+func shipped(r *http.Request) (string, error) {
+	return query("SELECT EXISTS (SELECT FROM shipments WHERE order_id = $1)", r.FormValue("order"))
+}
+
 func price(r *http.Request) (string, error) {
 	product := r.FormValue("product")
 	if cached, err := redis.String(cache("GET", "price:"+product)); err == nil {
 		return cached, nil
 	}
-	seconds := 2
-	if planted("stale-price") {
-		// The bug: this relies on setPrice to remove the entry, which can fail.
-		seconds = 24 * 60 * 60
-	}
 	price, err := query("SELECT price FROM products WHERE name = $1", product)
 	if err == nil {
-		cache("SET", "price:"+product, price, "EX", seconds)
+		cache("SET", "price:"+product, price, "EX", 600)
 	}
 	return price, err
 }
 
 func setPrice(r *http.Request) (string, error) {
 	product := r.FormValue("product")
-	defer cache("DEL", "price:"+product)
 	const upsert = "INSERT INTO products VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET price = $2 RETURNING price"
-	return query(upsert, product, r.FormValue("price"))
+	price, err := query(upsert, product, r.FormValue("price"))
+	// The bug: the caller is told that the price has changed, although the old one is still cached.
+	if _, cacheErr := cache("DEL", "price:"+product); cacheErr != nil && !planted("stale-price") {
+		return "", cacheErr
+	}
+	return price, err
 }

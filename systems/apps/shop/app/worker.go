@@ -26,12 +26,13 @@ func work() {
 
 func shipForgottenOrders() {
 	for range time.Tick(2 * time.Second) {
-		ship("NOT shipped")
+		ship("id NOT IN (SELECT order_id FROM shipments)")
 	}
 }
 
 func ship(condition string, args ...any) {
-	if _, err := db.Exec("UPDATE orders SET shipped = true WHERE "+condition, args...); err != nil {
+	insert := "INSERT INTO shipments SELECT id FROM orders WHERE " + condition + " ON CONFLICT DO NOTHING"
+	if _, err := db.Exec(insert, args...); err != nil {
 		log.Printf("error in shipping %v: %v", args, err)
 	}
 }

@@ -185,12 +185,18 @@ fn each_bug_of_the_shop_is_found_alone() {
     let copy = tempfile::tempdir().unwrap();
     let mut shell = shop_in(copy.path());
     shell.check("./build-images && echo IMAGES=./target/images >.env", "");
-    let others = [("stale-price", "PricesAreCurrent"), ("lost-job", "OrdersAreShipped"), ("old-address", "Health")];
-    for (bug, test) in others {
+    let others = [
+        ("stale-price", "wrong-result:POST /set-price"),
+        ("lost-job", "wrong-effect:POST /checkout:shipments"),
+        ("old-address", "no-recovery:api"),
+    ];
+    for (bug, signature) in others {
         shell.check(&format!("PLANTED={bug} dst new scenario compose.yaml {bug}"), "...\n");
-        let expected = format!("...\n  program:test:shop.Test{test}  programs, …\n...\nFAIL, …\n");
-        shell.check(&format!("dst sweep scenarios/programs/{bug}.toml --seeds 50 --fail-fast"), &expected);
+        let expected = format!("...\n  program:{signature}  programs, …\n...\nFAIL, …\n");
+        shell.check(&format!("dst sweep scenarios/programs/{bug}.toml --seeds 160 --fail-fast"), &expected);
     }
+    shell.check("PLANTED=none dst new scenario compose.yaml none", "...\n");
+    shell.check("dst sweep scenarios/programs/none.toml --seeds 200", "...\nPASS: 200 runs, 200 passed, …\n");
 }
 
 const SHOP: &str = "tools/book/tutorial/compose.md";
