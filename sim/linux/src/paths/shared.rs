@@ -1,30 +1,15 @@
 //! Volumes that an application shares among its services. Each node has a disk of its own, and so only a copy.
 
-use seedbed_core::base::NodeId;
 use seedbed_core::devices::disk::{Entry, Follow, ROOT};
 use seedbed_core::world;
 
 use super::{Thread, below, lower, normalize};
-
-/// The copy that another node has of a volume.
-#[derive(Clone, Debug)]
-pub(crate) struct VolumeCopy {
-    /// The normalized path of the volume on this node.
-    at: String,
-    node: NodeId,
-    there: String,
-}
-
-impl VolumeCopy {
-    pub(crate) fn new(at: &str, node: NodeId, there: &str) -> VolumeCopy {
-        VolumeCopy { at: normalize(at), node, there: there.to_owned() }
-    }
-}
+use crate::process::VolumeCopy;
 
 /// Adds a hint to the run if another node has written the file at a normalized path that this disk lacks.
 pub(super) fn note_if_elsewhere(thread: &Thread, path: &str) {
     for VolumeCopy { at, node, there } in &thread.process.tree.program.volume_copies {
-        let Some(rest) = below(path, at) else { continue };
+        let Some(rest) = below(path, &normalize(at)) else { continue };
         if matches!(lower::find(&thread.process.tree, path), Some(Ok(_))) {
             return;
         }
@@ -35,7 +20,7 @@ pub(super) fn note_if_elsewhere(thread: &Thread, path: &str) {
                 let reader = world.name_of(world.kernel.current.node);
                 let writer = world.name_of(*node);
                 world.host.hints.insert(format!(
-                    "{reader} has asked for a file in /{at} that only {writer} has: nodes cannot share a volume"
+                    "{reader} has asked for a file in {at} that only {writer} has: nodes cannot share a volume"
                 ));
             }
         });

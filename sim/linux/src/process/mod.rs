@@ -45,7 +45,7 @@ pub(crate) use lifecycle::{Exe, ExecFile, Loaded};
 use memory::VirtualMemory;
 pub(crate) use relations::StateChange;
 use seedbed_core::base::wait_queue::IN;
-pub(crate) use spawn::Spawn;
+pub(crate) use spawn::{Spawn, VolumeCopy};
 pub(crate) use table::ProcessTable;
 pub(crate) use thread::{FollowUp, Scheduling, Thread, random_stream, random_words};
 pub(crate) use tree::ProcessTree;

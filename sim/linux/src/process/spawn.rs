@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use seedbed_core::api::node;
+use seedbed_core::base::NodeId;
 use seedbed_core::programs::Executables;
 
 use crate::fd::console::StdoutUse;
@@ -34,7 +35,7 @@ pub(crate) struct Spawn {
     /// directory's own files.
     pub volumes: BTreeMap<String, Option<PathBuf>>,
     /// The copies that other nodes have of its volumes.
-    pub volume_copies: Vec<crate::paths::shared::VolumeCopy>,
+    pub volume_copies: Vec<VolumeCopy>,
     /// The host name, if it is not the name of the node.
     pub hostname: Option<String>,
     /// Further names of the node for the name servers.
@@ -71,6 +72,16 @@ pub(crate) struct Spawn {
     pub allows_crashes: bool,
     /// Whether its standard output has a reader.
     pub is_read: bool,
+}
+
+/// The copy that another node has of a shared volume.
+#[derive(Clone, Debug)]
+pub(crate) struct VolumeCopy {
+    /// The path of the volume on this node.
+    pub at: String,
+    pub node: NodeId,
+    /// Its path on the other node.
+    pub there: String,
 }
 
 impl Spawn {

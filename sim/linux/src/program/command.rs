@@ -22,8 +22,8 @@ use super::executable::file_name;
 use crate::abi::signal::{SigInfo, set_of};
 use crate::exec;
 use crate::monitor::{assertions, failures};
-use crate::paths::shared::VolumeCopy;
 use crate::paths::{installation, lower};
+use crate::process::VolumeCopy;
 use crate::process::{ExitStatus, Process, Spawn};
 
 /// The time after which a server that `kill_process` has ended is started again, as with the default of systemd.
@@ -139,7 +139,7 @@ impl Program {
     /// Says that the directory `at` stands for the same shared volume as `there` on another node. Each node has its own
     /// copy, so the run gets a hint if the program looks up a file that only the other copy has.
     pub fn volume_copy(mut self, at: &str, node: NodeId, there: &str) -> Program {
-        self.0.volume_copies.push(VolumeCopy::new(at, node, there));
+        self.0.volume_copies.push(VolumeCopy { at: at.to_owned(), node, there: there.to_owned() });
         self
     }
 
