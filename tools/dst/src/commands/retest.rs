@@ -115,8 +115,9 @@ impl<'a> Retest<'a> {
         let mut before = Rate { failed, runs };
 
         // The scenario in a bundle is a copy, which lacks a fix of its settings or its included files.
-        // A frozen run always has its planted bugs.
-        let own = if self.args.scenario.is_dir() || self.args.no_planted { &searched } else { &self.origin.subject };
+        // A frozen run always has its planted bugs, and a saved attempt adds nothing to its original.
+        let uses_original = self.args.scenario.is_dir() || self.args.no_planted || bug.request.is_some();
+        let own = if uses_original { &searched } else { &self.origin.subject };
         let mut evidence = Evidence::new(&bug, Goal::OneBug);
         _ = evidence.add(Box::new(self.batch.observe(&own.task(), self.origin.seed, &Capture::default(), drop)?));
         if evidence.failing.is_some() {
