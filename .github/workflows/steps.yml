@@ -20,6 +20,7 @@ jobs:
           - readme
           - presets
           - shop
+          - applications
           - tutorials
           - cluster
           - software

@@ -146,7 +146,7 @@ fn each_service_becomes_a_role() {
     };
     let (text, roles) = import(&project, "compose.yaml");
     assert_eq!(roles, expected, "{text}");
-    assert_has(&text, &["application = [\"api\"]", "#     services.debug"]);
+    assert_has(&text, &[r#"application = ["api", "db", "migrate"]"#, "#     services.debug"]);
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn variables_profiles_and_cycles_are_treated_as_by_compose() {
 
     project.write(".env", "COMPOSE_PROFILES=web");
     project.write("compose.yaml", "services: { web: { image: './layout${NO_SUCH_TAG}', profiles: [web] } }");
-    assert_has(&import(&project, "compose.yaml").0, &["[system.roles.web]", "#     $NO_SUCH_TAG"]);
+    assert_has(&import(&project, "compose.yaml").0, &["web = { image", "#     $NO_SUCH_TAG"]);
 }
 
 #[test]

@@ -105,7 +105,7 @@ fn keys_that_expire_vary_or_are_exempt_are_not_compared() {
 #[test]
 #[ignore = "needs Redis and pytest: .ci/run applications"]
 fn a_partial_effect_is_a_failure_within_one_store_and_a_warning_across_two() {
-    assert_has(&only_bug(&orders("two-steps", DUMP, ""), "3"), &["gets 500", "neither its usual effect nor none"]);
+    assert_has(&only_bug(&orders("two-steps", DUMP, ""), "3"), &["gets no reply", "neither its usual effect nor none"]);
     assert_has(&sweep(&orders("two-stores", DUMP, ""), "3", 0)["warnings"].to_string(), &["partial effect"]);
     assert_has(&only_bug(&orders("two-stores", DUMP, "tests.atomic = true"), "3"), &["`carts` gains 0 rows"]);
 }
@@ -158,8 +158,8 @@ fn the_commits_of_mysql_are_tried_first_and_its_rows_are_counted() {
 fn the_writer_on_s3_fails_until_it_recognizes_its_own_entry() {
     let project = Project::new();
     let example = concat!("extends = '", env!("CARGO_MANIFEST_DIR"), "/../../scenarios/apps/s3/log.toml'\n");
-    project.write("a.toml", example);
+    project.write("a.toml", format!("{example}system.settings.planted = 'own-conflict'"));
     assert_has(&only_bug(&project, "2"), &["reply to writer-0's `PUT /logs/*/*`", "first,first,second"]);
-    project.write("a.toml", format!("{example}system.settings.planted = 'none'"));
-    sweep(&project, "14", 0);
+    project.write("a.toml", example);
+    sweep(&project, "6", 0);
 }
