@@ -3,7 +3,7 @@
 //!
 //! The system knows what a point is, and so directs the run. It does that between steps and outside of any task, so
 //! that looking at the run does not change it. All attempts with one setup are therefore the same up to their faults,
-//! and can share [snapshots].
+//! and can share snapshots.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -106,8 +106,8 @@ pub fn is_wanted() -> bool {
     IS_WANTED.get()
 }
 
-/// Lets `director` take over when the workloads of the setup have ended. Unless it [begins](Attempt::begin) the attempt,
-/// an ordinary run follows.
+/// Lets `director` take over when the workloads of the setup have ended. Unless it [begins](Attempt::begin) the
+/// attempt, an ordinary run follows.
 pub fn direct(director: impl FnOnce(&mut Attempt<'_, '_>) + 'static) {
     DIRECTOR.set(Some(Box::new(director)));
 }

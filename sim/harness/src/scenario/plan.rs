@@ -237,8 +237,8 @@ pub struct RunTable {
     /// another thread. The report of a hang lists the names to use.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub spin_loops: Vec<String>,
-    /// (Unstable) The firings of the rules in the swarms and files of a cluster test, as `dst shrink` writes them. If it
-    /// is set, no others occur.
+    /// (Unstable) The firings of the rules in the swarms and files of a cluster test, as `dst shrink` writes them. If
+    /// it is set, no others occur.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub firings: Option<Vec<String>>,
     /// (Unstable) Makes the run an attempt at one point of a test suite, in place of its faults and workloads. A swarm
@@ -586,7 +586,8 @@ pub struct Replay {
     /// The signatures of the other failures of that sweep, which a fix of this one need not remove.
     #[serde(default)]
     pub other_failures: Vec<String>,
-    /// The request of a test suite at one of whose points the run has failed. A search tries all points of that request.
+    /// The request of a test suite at one of whose points the run has failed. A search tries all points of that
+    /// request.
     pub request: Option<String>,
 }
 

@@ -79,8 +79,8 @@ pub struct Swarm {
     /// roles. `crashes`, `partitions` and `crash_states` default to `false`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub application: Option<Vec<String>>,
-    /// For an `application` whose client is a test suite: the number of seeds that each try one fault at one call, before
-    /// one seed draws a mix of faults. The default is 15. With 0, all seeds draw a mix.
+    /// For an `application` whose client is a test suite: the number of seeds that each try one fault at one call,
+    /// before one seed draws a mix of faults. The default is 15. With 0, all seeds draw a mix.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub points: Option<u8>,
 }

@@ -99,15 +99,16 @@ impl Suite {
             ..Service::default()
         };
         Suite::new(name, service, origin).map(Some).ok_or_else(|| {
-            let title = format!("expected a command that is known to write a JUnit report, found `{}`", command.join(" "));
-            let help = "call pytest, gotestsum, node --test, vitest, mocha, jest or phpunit directly, or begin the command \
-                        with `env JUNIT_REPORT=PATH` to name the report that it writes";
+            let title =
+                format!("expected a command that is known to write a JUnit report, found `{}`", command.join(" "));
+            let help = "call pytest, gotestsum, node --test, vitest, mocha, jest or phpunit directly, or begin the \
+                        command with `env JUNIT_REPORT=PATH` to name the report that it writes";
             BadInput::error(title, help)
         })
     }
 
-    /// The value of `points` in `[swarm]` that leaves about a quarter of the time to mixes of faults. Unlike an attempt,
-    /// a mix starts the runner several times, which is cheap only for compiled tests.
+    /// The value of `points` in `[swarm]` that leaves about a quarter of the time to mixes of faults. Unlike an
+    /// attempt, a mix starts the runner several times, which is cheap only for compiled tests.
     pub(super) fn points_per_swarm(&self) -> u8 {
         let mut words = self.service.entrypoint.iter().chain(&self.service.command).flatten();
         if words.any(|word| word.contains("gotestsum")) { 7 } else { 63 }

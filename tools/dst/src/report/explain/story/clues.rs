@@ -12,8 +12,8 @@ use crate::base::text;
 pub(super) struct Clues(Vec<(String, usize)>);
 
 impl Clues {
-    /// Finds the clues in an assertion of the execution of the tests that has begun at the event `since`. The calls before
-    /// the event `usual_until` have met no fault.
+    /// Finds the clues in an assertion of the execution of the tests that has begun at the event `since`. The calls
+    /// before the event `usual_until` have met no fault.
     pub(super) fn of(assertion: &str, calls: &[Call], since: usize, usual_until: usize) -> Clues {
         // The number of a source line is no value.
         let is_place = |word: &str| word.split_once(':').is_some_and(|(file, line)| is_file(file) && !line.is_empty());

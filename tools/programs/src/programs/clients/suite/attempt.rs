@@ -228,7 +228,8 @@ impl Judge<'_> {
         self.check_recovery(run, firing.request, failures)
     }
 
-    /// Whether tests may fail, given the status of the disturbed request and the latest request at the time of the fault.
+    /// Whether tests may fail, given the status of the disturbed request and the latest request at the time of the
+    /// fault.
     fn excuses_tests(&self, status: &Status, latest: usize) -> bool {
         let Point { fault, is_background, .. } = *self.point;
         // No test can be expected to wait for a restart, or for a job that is stuck until its timeout.
@@ -245,8 +246,8 @@ impl Judge<'_> {
         is_background && usual.outage(self.params, latest).is_some()
     }
 
-    /// Whether the caller has reached the callee again in a request with a usual status. After a write, that must be a write
-    /// too, since these may have connections of their own.
+    /// Whether the caller has reached the callee again in a request with a usual status. After a write, that must be a
+    /// write too, since these may have connections of their own.
     fn has_recovered(&self, traffic: &Traffic) -> bool {
         let Some(next) = traffic.firing().and_then(|firing| traffic.requests.get(firing.request + 1)) else {
             return false;

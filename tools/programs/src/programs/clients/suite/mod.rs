@@ -40,8 +40,8 @@ pub(crate) use workloads::{after_heal, during_faults};
 /// the time.
 pub(crate) const POINTS_PER_SWARM: u8 = 15;
 
-/// A service without a health check counts as ready at once. The tests must not meet it while it starts, and the calls of
-/// its start must not be taken for points.
+/// A service without a health check counts as ready at once. The tests must not meet it while it starts, and the calls
+/// of its start must not be taken for points.
 const START_UP: Duration = Duration::from_secs(5);
 
 fn suite(params: &Params) -> &Suite {

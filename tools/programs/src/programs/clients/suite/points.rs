@@ -1,4 +1,5 @@
-//! The points of a suite: each is one fault at one message between services. Those that most often do damage come first.
+//! The points of a suite: each is one fault at one message between services. Those that most often do damage come
+//! first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
