@@ -103,7 +103,8 @@ pub fn main(systems: Vec<Box<dyn DynSystem>>) -> ExitCode {
 
 /// Runs one `dst` command in the calling process, without worker processes, and writes its output to `console`.
 ///
-/// The first element of `args` is the program's name, as in [`std::env::args`].
+/// The first element of `args` is the program's name, as in [`std::env::args`]. A command that replays a bundle
+/// replaces the inputs of all programs in the process, so no other command may run at the same time.
 pub fn run_from(
     args: impl IntoIterator<Item: Into<OsString>>,
     systems: &[Box<dyn DynSystem>],

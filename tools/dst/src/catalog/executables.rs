@@ -124,10 +124,11 @@ pub(crate) fn identify(paths: BTreeMap<String, PathBuf>) -> Result<BTreeMap<Stri
 /// Reuses the executables that another process has built, so that they need not be built again. An executable that is
 /// missing on this host, or has a different hash, is left out.
 pub(crate) fn adopt(built: &BTreeMap<String, Built>) {
-    let mut executables = Executables::provided();
-    let unchanged = built.iter().filter(|(_, built)| hash_of(&built.path).is_ok_and(|hash| hash == built.hash));
-    executables.paths.extend(unchanged.map(|(name, built)| (name.clone(), built.path.clone())));
-    executables.provide();
+    for (name, built) in built {
+        if hash_of(&built.path).is_ok_and(|hash| hash == built.hash) {
+            Executables::add(name, &built.path);
+        }
+    }
 }
 
 /// The XXH3-128 of a file in hexadecimal, as in [`HostFiles::read`].

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use seedbed_tools::Exit;
 use serde_json::json;
@@ -60,11 +61,13 @@ fn a_bundle_has_the_base_and_the_included_files() {
     for file in [Path::new(&base), &directory.path().join("script.sh")] {
         fs::remove_file(file).unwrap();
     }
-    for (file, seed) in [("scenario.toml", "0"), ("frozen.toml", ""), ("minimal.toml", "")] {
+    for (file, seed) in [("scenario.toml", Some("0")), ("frozen.toml", None), ("minimal.toml", None)] {
         let file = format!("{}/{file}", failure["bundle"].as_str().unwrap());
         let text = fs::read_to_string(&file).unwrap();
         assert!(text.contains(script) && !text.contains("extends"), "{text}");
-        let replayed = dst(&format!("replay {file} {seed} --json")).expect(Exit::BugFound).last();
-        assert_eq!(replayed["signature"], failure["signature"]);
+        // The inputs of a bundle replace those of the whole process, which the other tests are using.
+        let replayed = Command::new(crate::workers::program()).args(["replay", &file]).args(seed).output().unwrap();
+        assert_eq!(replayed.status.code(), Some(1), "{replayed:?}");
+        assert_has(&String::from_utf8_lossy(&replayed.stdout), &[failure["signature"].as_str().unwrap()]);
     }
 }
