@@ -35,6 +35,9 @@ pub const MAX_ARGUMENTS: usize = STACK / 4;
 /// How far the program break can move. When brk(2) fails, the C library gets further memory from mmap(2).
 const HEAP: usize = 1 << 30;
 
+/// The size of the range for small anonymous mappings.
+const DENSE: usize = 64 << 20;
+
 /// The text of `AT_PLATFORM`.
 const PLATFORM: &[u8] = b"x86_64\0";
 
@@ -80,15 +83,12 @@ impl AddressSpace {
         let stack_range = top - stack_size..top;
         self.mmap(MapRequest::fixed(stack_range.clone(), PROT_READ | PROT_WRITE), Source::Zeros).map_err(failed)?;
         self.update(&stack_range, |area| area.backing = Backing::Stack);
+        self.layout.dense = top..top + DENSE;
 
         self.layout.ignores_hints_below = needless_hints(exec.executable);
         self.layout.has_atomic_sites = exec.breakpoints.synchronization.is_some() && exec.executable.counts_atomics();
         let elf = exec.executable.elf()?;
         let base = self.load_executable(exec, &elf)?;
-
-        let heap = self.reserve(HEAP).map_err(failed)?;
-        self.layout.heap = heap.start..heap.start;
-        self.layout.heap_limit = heap.end;
 
         // A dynamically linked program starts in its dynamic linker, which finds the entry point in `AT_ENTRY`.
         let entry = base.wrapping_add(elf.header.e_entry(Le) as usize);
@@ -137,8 +137,17 @@ impl AddressSpace {
         Ok(Context::new(first_instruction, stack_pointer, thread_pointer))
     }
 
-    /// Maps an executable and sets its breakpoints. Returns the load bias: the difference between its addresses in
-    /// memory and its link-time addresses.
+    /// Reserves room for the heap, and for `before` bytes directly below it. Returns the first address.
+    fn reserve_heap(&mut self, before: usize) -> Result<usize, i32> {
+        let range = self.reserve(before + HEAP)?;
+        let start = range.end - HEAP;
+        self.layout.heap = start..start;
+        self.layout.heap_limit = range.end;
+        Ok(range.start)
+    }
+
+    /// Maps an executable, sets its breakpoints and places its heap. Returns the load bias: the difference between its
+    /// addresses in memory and its link-time addresses.
     fn load_executable(&mut self, exec: &Exec, elf: &Elf) -> Result<usize, LoadError> {
         let file = exec.executable;
         let cannot_map = |errno| file.cannot_map(errno);
@@ -160,11 +169,13 @@ impl AddressSpace {
                 load(space, 0).map_err(cannot_map)?;
                 space.merge_data_mappings(elf).map_err(cannot_map)
             })?;
+            self.reserve_heap(0).map_err(cannot_map)?;
             return Ok(0);
         }
 
         let stubs_len = if file.is_go() { go::STUBS } else { 0 };
-        let base = self.reserve(elf.end() + stubs_len).map_err(cannot_map)?.start;
+        // As on Linux without randomization, the heap continues `.bss`. A switch of banks then moves both at once.
+        let base = self.reserve_heap(elf.end() + stubs_len).map_err(cannot_map)?;
         load(self, base).map_err(cannot_map)?;
         Ok(base)
     }

@@ -119,9 +119,11 @@ impl Bank {
             None => self.make_way(&[]),
         }
 
-        for segment in self.segments.borrow().iter() {
-            if segment.is_parked() {
-                segment.unpark();
+        for segment in self.segments.borrow_mut().iter_mut().filter(|segment| segment.is_parked()) {
+            segment.unpark();
+            // Another bank has its own copy of this segment. With a second copy, the next switch needs no system call.
+            if segment.is_write_protected() && segment.is_small() {
+                Segment::unshare(segment);
             }
         }
     }
@@ -213,7 +215,7 @@ impl Bank {
         let indices = self.overlapping(range);
         let attached = RangeSet::from_iter(self.segments.borrow()[indices].iter().map(|segment| segment.range.clone()));
         for gap in attached.gaps(range) {
-            for (whole, area) in areas.overlapping(&gap).filter(|(_, area)| area.backing != Backing::Reserved) {
+            for (whole, area) in host_mappings(areas, &gap).overlapping(&gap) {
                 for piece in pieces(intersection(whole, &gap), whole.len(), area) {
                     self.add(piece, area.clone());
                 }
@@ -229,6 +231,21 @@ impl Bank {
         assert!(indices.is_empty(), "two segments overlap");
         segments.insert(indices.start, Segment::new(range, area, self.window.parking.clone()));
     }
+}
+
+/// The mapped areas that overlap a range, merged as far as the host can merge them. The top of the stack joins the
+/// anonymous memory above it. The rest of the stack is rarely touched, so that forks keep sharing it.
+fn host_mappings(areas: &RangeMap<usize, Area>, range: &Range<usize>) -> RangeMap<usize, Area> {
+    const TOP_OF_STACK: usize = 1 << 20;
+    let mut mappings = RangeMap::new();
+    for (whole, area) in areas.overlapping(range).filter(|(_, area)| area.backing != Backing::Reserved) {
+        mappings.insert(whole.clone(), area.clone());
+        if area.backing == Backing::Stack {
+            let top = whole.start.max(whole.end - TOP_OF_STACK)..whole.end;
+            mappings.insert(top, Area { backing: Backing::Anonymous, ..area.clone() });
+        }
+    }
+    mappings
 }
 
 /// Divides a part of an area into the ranges of its segments. Only writable anonymous memory is divided. A store copies

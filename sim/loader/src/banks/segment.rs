@@ -76,12 +76,16 @@ impl Segment {
         self.transition(State::InWindow, State::Detached);
     }
 
+    pub(super) fn is_small(&self) -> bool {
+        self.range.len() <= MAX_EXCHANGED
+    }
+
     /// Whether the two segments are small and differ only in their bytes, so that [`Segment::exchange_with`] applies.
     ///
     /// Private mappings of a file that can change are excluded. A page that was never written still shows later changes
     /// of the file, and exchanging its bytes would end that.
     pub(super) fn can_exchange_with(&self, other: &Segment) -> bool {
-        self.range.len() <= MAX_EXCHANGED
+        self.is_small()
             && (&self.range, &self.area) == (&other.range, &other.area)
             && self.takes_private_stores()
             && other.takes_private_stores()

@@ -53,6 +53,9 @@ pub(crate) struct Layout {
     pub heap: Range<usize>,
     /// The highest address to which the program break can move.
     pub heap_limit: usize,
+    /// The addresses above the stack, in which small anonymous mappings lie without gaps, as all mappings do on Linux.
+    /// The host can then keep them and the top of the stack in one mapping, and a switch of banks moves only that.
+    pub dense: Range<usize>,
     /// See [`AddressSpace::linker`].
     pub linker: Range<usize>,
     /// The strings of the arguments. Those of the environment follow them.

@@ -2,7 +2,10 @@
 
 use std::ops::Range;
 
-use libc::{EEXIST, EINVAL, ENOMEM, MAP_32BIT, MAP_FIXED, MAP_FIXED_NOREPLACE, PROT_NONE};
+use libc::{
+    EEXIST, EINVAL, ENOMEM, MAP_32BIT, MAP_ANONYMOUS, MAP_FIXED, MAP_FIXED_NOREPLACE, MAP_STACK, PROT_NONE, PROT_READ,
+    PROT_WRITE,
+};
 
 use super::{AddressSpace, MapRequest};
 use crate::base::{Area, Backing, COMMON, FIXED, PAGE, contains, is_common};
@@ -15,6 +18,9 @@ const LOW: Range<usize> = 1 << 30..FIXED.end;
 /// the runtimes that ask for it.
 const OVERFLOW_STARTS: [usize; 6] =
     [0x0100_0000_0000, 0x0A00_0000_0000, 0x1600_0000_0000, 0x2000_0000_0000, 0x2C00_0000_0000, 0x3600_0000_0000];
+
+/// The longest mapping that gets [dense](super::Layout::dense) addresses.
+const MAX_DENSE: usize = 4 << 20;
 
 /// The result of the last search in the slot: no gap of at least `len` bytes lies below `address`. Starting the next
 /// search there keeps a long series of mappings from taking quadratic time.
@@ -59,7 +65,22 @@ impl AddressSpace {
                 return Ok(hint);
             }
         }
-        if flags & MAP_32BIT != 0 { self.find_in(&LOW, len) } else { self.find(len) }
+        if flags & MAP_32BIT != 0 {
+            return self.find_in(&LOW, len);
+        }
+        self.find_dense(request).map_or_else(|| self.find(len), Ok)
+    }
+
+    /// The first free range among the dense addresses, if the request is for ordinary memory and fits. A stack keeps the
+    /// unused page below it, which catches its overflow.
+    fn find_dense(&self, request: MapRequest) -> Option<Range<usize>> {
+        let MapRequest { len, protection, flags, .. } = request;
+        let is_ordinary = flags & (MAP_ANONYMOUS | MAP_STACK) == MAP_ANONYMOUS && protection == PROT_READ | PROT_WRITE;
+        if !is_ordinary || request.is_shared() || len > MAX_DENSE {
+            return None;
+        }
+        let gap = self.areas.gaps(&self.layout.dense).find(|gap| gap.len() >= len)?;
+        self.pages(gap.start, len).ok()
     }
 
     /// The first free range of this length within some addresses.
@@ -73,7 +94,8 @@ impl AddressSpace {
     pub(super) fn find(&mut self, len: usize) -> Result<Range<usize>, i32> {
         let room = room_for(len)?;
         let slot = &self.slot.range;
-        let lowest = if room >= self.cursor.len { self.cursor.address.max(slot.start) } else { slot.start };
+        let first = slot.start.max(self.layout.dense.end);
+        let lowest = if room >= self.cursor.len { self.cursor.address.max(first) } else { first };
         if let Ok(range) = self.find_in(&(lowest..slot.end), len) {
             self.cursor = Cursor { address: range.start - PAGE, len: room };
             return Ok(range);
@@ -115,7 +137,8 @@ impl AddressSpace {
     /// Makes the addresses of unmapped pages available again.
     pub(super) fn release(&mut self, range: Range<usize>) {
         // A new gap below the cursor invalidates it.
-        if range.start <= self.cursor.address && self.slot.range.contains(&range.start) {
+        let is_searched = self.slot.range.contains(&range.start) && range.end > self.layout.dense.end;
+        if is_searched && range.start <= self.cursor.address {
             self.cursor = Cursor::default();
         }
         self.pages.forget_deferred(&range);

@@ -290,7 +290,7 @@ fn maps(thread: &Thread, mut details: impl FnMut(usize) -> String) -> String {
             String::from_iter(rights.map(|(right, letter)| if protection & right == 0 { '-' } else { letter }));
         let (offset, name) = match backing {
             Backing::Stack => (0, "[stack]".to_owned()),
-            Backing::Anonymous if range.start == space.heap().start => (0, "[heap]".to_owned()),
+            Backing::Anonymous if range.contains(&space.heap().start) => (0, "[heap]".to_owned()),
             Backing::Anonymous | Backing::Reserved => (0, String::new()),
             Backing::File { name, origin, .. } => {
                 let program = thread.process.program();
