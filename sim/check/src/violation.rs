@@ -35,6 +35,8 @@ pub struct Mentions {
     pub nodes: Vec<String>,
     /// The keys of the data.
     pub keys: Vec<String>,
+    /// All lines in which dumps of the data differ.
+    pub lines: Vec<String>,
     /// The times at which the operations that show it have completed, in nanoseconds.
     pub times_ns: Vec<u64>,
     /// The message of the assertion or the test that has failed.

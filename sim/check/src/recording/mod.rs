@@ -32,6 +32,7 @@
 //! ```
 
 mod changes;
+mod difference;
 pub mod durability;
 mod events;
 mod judge;

@@ -4,10 +4,9 @@
 //! for its data instead. A comparison repeats the dumps while the replicas may be catching up, and in its last round
 //! all must have the same lines, in any order.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 
+use super::difference::Difference;
 use super::{Function, Moment, Recording, Request};
 use crate::{Findings, Violation, Violations};
 
@@ -31,8 +30,8 @@ pub enum Agreement {
     Equal,
     /// There are no two replicas to compare.
     Alone,
-    /// Two replicas have different lines. The text says how.
-    Different(String),
+    /// Two replicas have different lines.
+    Different,
     /// The replicas that have answered agree, but not all have. The text says why.
     Incomplete(String),
 }
@@ -49,7 +48,7 @@ pub fn check(recording: &Recording) -> Findings {
             continue;
         };
         match round.agreement() {
-            Agreement::Different(text) => violations.add(Violation::about("differ", text).at(round.at.ns)),
+            Agreement::Different => violations.add(round.violation()),
             Agreement::Incomplete(why) => undecided = Some(why),
             Agreement::Equal | Agreement::Alone => {}
         }
@@ -63,17 +62,15 @@ pub fn check(recording: &Recording) -> Findings {
 impl Round {
     /// Compares the dumps.
     pub fn agreement(&self) -> Agreement {
-        let (mut dumps, mut problems) = (Vec::new(), Vec::new());
+        let dumps = self.replicas();
+        let mut problems = Vec::new();
         for (server, dump) in &self.dumps {
-            match dump {
-                Ok(Some(lines)) => dumps.push((server, lines)),
-                Ok(None) => {}
-                Err(why) => problems.push(format!("`dump` on {server}: {why}")),
+            if let Err(why) = dump {
+                problems.push(format!("`dump` on {server}: {why}"));
             }
         }
-        let mut pairs = dumps.iter().skip(1).flat_map(|other| [(dumps[0], *other), (*other, dumps[0])]);
-        if let Some(text) = pairs.find_map(|(one, other)| describe_surplus(one, other)) {
-            Agreement::Different(text)
+        if dumps.iter().skip(1).any(|other| !other.agrees_with(&dumps[0])) {
+            Agreement::Different
         } else if dumps.len() + problems.len() < 2 {
             // A primary that has lost its only standby need not even answer.
             Agreement::Alone
@@ -83,22 +80,49 @@ impl Round {
             Agreement::Incomplete(problems.join("; "))
         }
     }
-}
 
-/// Describes the lines that one server has more often than another, if there are any.
-fn describe_surplus((one, lines): (&String, &Vec<String>), (other, its): (&String, &Vec<String>)) -> Option<String> {
-    let surplus = surplus(lines, its);
-    let example = surplus.first()?.replace(char::is_control, " ");
-    Some(format!("{other} still lacks {} of the lines in the dump of {one}, such as `{example:.300}`", surplus.len()))
-}
-
-/// The distinct lines that one dump has more often than another, in ascending order.
-pub(super) fn surplus<'d>(lines: &'d [String], others: &'d [String]) -> Vec<&'d str> {
-    let mut counts: BTreeMap<&str, isize> = BTreeMap::new();
-    for (line, weight) in lines.iter().map(|line| (line, 1)).chain(others.iter().map(|line| (line, -1))) {
-        *counts.entry(line).or_default() += weight;
+    /// The replicas that have answered.
+    fn replicas(&self) -> Vec<Replica<'_>> {
+        let mut replicas = Vec::new();
+        for (name, dump) in &self.dumps {
+            if let Ok(Some(lines)) = dump {
+                replicas.push(Replica { name, lines });
+            }
+        }
+        replicas
     }
-    counts.into_iter().filter(|(_, count)| *count > 0).map(|(line, _)| line).collect()
+
+    /// Shows how the minority differs from the largest group of equal replicas, which is the likeliest to be intact.
+    fn violation(&self) -> Violation {
+        let replicas = self.replicas();
+        let dissenters = |replica: &&Replica<'_>| replicas.iter().filter(|it| !it.agrees_with(replica)).count();
+        let usual = replicas.iter().min_by_key(dissenters).expect("two replicas differ");
+        let (majority, minority): (Vec<_>, Vec<_>) = replicas.iter().partition(|it| it.agrees_with(usual));
+        let majority = Vec::from_iter(majority.iter().map(|replica| replica.name)).join(", ");
+
+        let mut violation = Violation::about("differ", "").at(self.at.ns);
+        let mut paragraphs = Vec::new();
+        for Replica { name, lines } in minority {
+            let difference = Difference::between(usual.lines, lines);
+            paragraphs.push(format!("the data of {name} (+) still differs from that of {majority} (-){difference}"));
+            violation.mentions.add_node(name);
+            difference.mention_in(&mut violation);
+        }
+        violation.explanation = paragraphs.join("\n");
+        violation
+    }
+}
+
+/// A server whose dump has succeeded.
+struct Replica<'r> {
+    name: &'r str,
+    lines: &'r [String],
+}
+
+impl Replica<'_> {
+    fn agrees_with(&self, other: &Replica<'_>) -> bool {
+        Difference::between(self.lines, other.lines).is_empty()
+    }
 }
 
 /// Whether several comparisons have all shown the same lines, although a write between them has changed the data.

@@ -4,14 +4,15 @@
 //! commands, so the clients can use all of them. It finds the logs that hold a command in place of its effect, and
 //! the states that a snapshot or a recovery leaves out.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
-use super::replicas::{Round, surplus};
+use super::difference::Difference;
+use super::replicas::Round;
 use super::{Completion, Function, Moment, Recording};
-use crate::{Violation, Violations};
-
-/// The number of lines of each dump that a violation shows.
-const LINES_SHOWN: usize = 5;
+use crate::{Violation, Violations, sort};
 
 /// The number of commands that a violation shows. A shrunk run rarely has more.
 const COMMANDS_SHOWN: usize = 8;
@@ -42,15 +43,17 @@ pub fn check(recording: &Recording) -> Violations {
             else {
                 continue;
             };
-            let difference = show('-', &surplus(old, new)) + &show('+', &surplus(new, old));
+            let difference = Difference::between(old, new);
             if !difference.is_empty() {
                 let text = format!(
                     "the data of {server} has changed between {} and {}, although no request was open{difference}{}",
                     before.at,
                     after.at,
-                    show_last(commands)
+                    show_commands(commands, &difference, old)
                 );
-                violations.add(Violation::about("differs", text).at(after.at.ns).on_node(server));
+                let mut violation = Violation::about("differs", text).at(after.at.ns).on_node(server);
+                difference.mention_in(&mut violation);
+                violations.add(violation);
             }
         }
     }
@@ -72,20 +75,54 @@ pub fn is_undisturbed(recording: &Recording, restart: &Restart) -> bool {
         && steps.all(|step| step.began > restart.after.at || is_over(&step.completion, restart))
 }
 
-/// The first lines of a difference, each after a line break and a sign.
-fn show(sign: char, lines: &[&str]) -> String {
-    let shown = lines.iter().take(LINES_SHOWN).map(|line| format!("\n  {sign} {line:.1000}"));
-    let more = lines.len().checked_sub(LINES_SHOWN).filter(|more| *more > 0);
-    shown.chain(more.map(|more| format!("\n  {sign} and {more} more lines"))).collect()
+/// The words of a text that may name a key or a table.
+fn names(text: &str) -> impl Iterator<Item = &str> {
+    let words = text.split(|c: char| !c.is_alphanumeric() && !"-_".contains(c));
+    words.filter(|word| word.contains(char::is_alphabetic))
 }
 
-/// The last commands under a title, each after a line break.
-fn show_last(commands: &[String]) -> String {
-    let skipped = commands.len().saturating_sub(COMMANDS_SHOWN);
-    let title = match skipped {
-        _ if commands.is_empty() => return String::new(),
-        0 => "\nthe commands before that restart:".to_owned(),
-        _ => format!("\nthe last {COMMANDS_SHOWN} of {} commands before that restart:", commands.len()),
+/// The commands that are likeliest to concern a difference from this dump, under a title, each after a line break.
+///
+/// The formats of commands and dumps are unknown. But the key of a line is one of its words, and unlike the names of
+/// types and fields, it is rare in the dump.
+fn show_commands(commands: &[String], difference: &Difference<'_>, dump: &[String]) -> String {
+    let mut frequencies = BTreeMap::new();
+    for name in difference.lines().flat_map(names) {
+        frequencies.insert(name, 0);
+    }
+    for name in dump.iter().flat_map(|line| names(line)) {
+        frequencies.entry(name).and_modify(|frequency| *frequency += 1);
+    }
+    let mut ranked = Vec::new();
+    for (position, command) in commands.iter().enumerate() {
+        let rarest = names(command).filter_map(|name| frequencies.get(name).copied()).min();
+        ranked.push((rarest.unwrap_or(usize::MAX), Reverse(position)));
+    }
+    sort::ascending(&mut ranked);
+    let mut shown = Vec::from_iter(ranked.iter().take(COMMANDS_SHOWN).map(|(_, position)| position.0));
+    sort::ascending(&mut shown);
+
+    let mut text = match commands.len() {
+        0 => return String::new(),
+        1..=COMMANDS_SHOWN => "\nthe commands before that restart:".to_owned(),
+        all => format!("\nthe {COMMANDS_SHOWN} most closely related of {all} commands before that restart:"),
     };
-    commands[skipped..].iter().fold(title, |text, command| format!("{text}\n  {command:.300}"))
+    for position in shown {
+        text += &format!("\n  {:.300}", commands[position]);
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_early_command_on_the_key_that_differs_is_shown() {
+        let old = ["set fruit 1", "set tools 2"].map(str::to_owned);
+        let mut commands = vec!["set fruit 1".to_owned()];
+        commands.resize(30, "set tools 2".to_owned());
+        let text = show_commands(&commands, &Difference::between(&old, &old[1..]), &old);
+        assert!(text.contains("of 30 commands before that restart:\n  set fruit 1\n"), "{text}");
+    }
 }

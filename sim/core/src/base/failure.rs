@@ -90,7 +90,8 @@ impl Failure {
     /// Hides secrets in all text that may come from the code under test.
     pub(crate) fn mask(&mut self, secrets: &Secrets) {
         secrets.mask(&mut self.explanation);
-        for text in self.mentions.assertion.iter_mut().chain(&mut self.mentions.keys) {
+        let Mentions { assertion, keys, lines, .. } = &mut self.mentions;
+        for text in assertion.iter_mut().chain(keys).chain(lines) {
             secrets.mask(text);
         }
     }

@@ -52,10 +52,13 @@ pub(crate) struct ReadAll {
     /// How long to wait before reading, so that the replicas can converge. The default is 5s at the level `eventual`,
     /// and zero otherwise.
     settle: Option<Time>,
+    /// Whether to stop after the reads, one write, and the check that the replicas and the watches have received it.
+    /// Otherwise each server must also repeat each kind of operation, which can cost as much as the rest of the run.
+    brief: bool,
 }
 
 /// Reads each key until that succeeds, and then requires that everything works again that has worked before.
-pub(crate) async fn run(cx: Client<Params>, ReadAll { settle }: ReadAll) {
+pub(crate) async fn run(cx: Client<Params>, ReadAll { settle, brief }: ReadAll) {
     let client = Invoker::new(&cx.params);
     let default = if client.is_eventual() { SETTLE } else { Duration::ZERO };
     let examination = Examination {
@@ -66,7 +69,7 @@ pub(crate) async fn run(cx: Client<Params>, ReadAll { settle }: ReadAll) {
         examined: BTreeSet::new(),
     };
     select! {
-        () = examination.run() => {}
+        () = examination.run(brief) => {}
         () = server::too_many_refuse(&cx.params) => note_excuse(Excuse::NoMajority),
     }
 }
@@ -82,7 +85,7 @@ struct Examination<'a> {
 }
 
 impl Examination<'_> {
-    async fn run(mut self) {
+    async fn run(mut self, is_brief: bool) {
         let (log, params) = (self.client.log.clone(), self.client.params);
         // If several clients run this workload, the last one to finish its reads goes on alone. Before the heal,
         // nothing more than the reads is promised.
@@ -97,7 +100,39 @@ impl Examination<'_> {
         if log.final_readers.get() > 0 || !is_healed {
             return;
         }
+        if is_brief {
+            self.write_once().await;
+        } else {
+            self.repeat_everything().await;
+        }
+    }
 
+    /// Requires that the cluster accepts a write, and delivers it.
+    async fn write_once(mut self) {
+        if let Some((key, function)) = self.tried_writes().first() {
+            let backoff = Backoff::begin();
+            while unhurried(self.exercise(*function, key)).await.is_err() {
+                backoff.wait().await;
+            }
+            // At a weak level, only the final reads would show a write that is lost.
+            self.read_after_writes(std::slice::from_ref(key)).await;
+            compare_replicas(self.client.params).await;
+        }
+        self.end_watches().await;
+    }
+
+    /// Waits until the subscriptions have delivered all changes so far, and ends them.
+    async fn end_watches(&self) {
+        let log = &self.client.log;
+        let due = record::now();
+        within_quiet(watch::await_delivery(log, due)).await;
+        watch::record_due(log, Some(due));
+        log.ends_watches.notify_waiters();
+    }
+
+    /// Requires that everything works again that has worked before.
+    async fn repeat_everything(mut self) {
+        let params = self.client.params;
         self.repeat_custom().await;
         let tried = self.tried_writes();
         let mut functions = Vec::from_iter(BTreeSet::from_iter(tried.iter().map(|(_, function)| *function)));
@@ -116,14 +151,11 @@ impl Examination<'_> {
         within_quiet(self.repeat_unrecognized()).await;
 
         // A server may allow only so many subscriptions, so the old ones end before new ones are required.
-        let due = record::now();
-        within_quiet(watch::await_delivery(&log, due)).await;
-        watch::record_due(&log, Some(due));
-        log.ends_watches.notify_waiters();
+        self.end_watches().await;
         self.await_duties(|duty| matches!(duty, Duty::Watch(_))).await;
 
         if !tried.is_empty() {
-            let keys = log.keys.borrow().all();
+            let keys = self.client.log.keys.borrow().all();
             self.read_after_writes(&keys).await;
             self.await_duties(Duty::is_read).await;
             compare_replicas(params).await;
@@ -170,7 +202,7 @@ async fn compare_replicas(params: &Rc<Params>) {
             match agreement {
                 Agreement::Equal => return event::observe_named(AGREED, toml::Table::new()),
                 Agreement::Alone => return,
-                Agreement::Different(_) | Agreement::Incomplete(_) => backoff.wait().await,
+                Agreement::Different | Agreement::Incomplete(_) => backoff.wait().await,
             }
         }
     };

@@ -1,0 +1,65 @@
+//! The difference between two dumps, whose lines have no order.
+
+use std::collections::BTreeMap;
+use std::fmt::{self, Display};
+
+use crate::Violation;
+
+/// The number of lines of each dump that are shown.
+const LINES_SHOWN: usize = 5;
+
+/// The distinct lines that one of two dumps has more often than the other, in ascending order.
+#[derive(Default)]
+pub(super) struct Difference<'d> {
+    removed: Vec<&'d str>,
+    added: Vec<&'d str>,
+}
+
+impl<'d> Difference<'d> {
+    pub(super) fn between(old: &'d [String], new: &'d [String]) -> Difference<'d> {
+        let mut changes: BTreeMap<&str, isize> = BTreeMap::new();
+        for line in old {
+            *changes.entry(line).or_default() -= 1;
+        }
+        for line in new {
+            *changes.entry(line).or_default() += 1;
+        }
+        let mut difference = Difference::default();
+        for (line, change) in changes {
+            match change {
+                ..0 => difference.removed.push(line),
+                0 => {}
+                1.. => difference.added.push(line),
+            }
+        }
+        difference
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.removed.is_empty() && self.added.is_empty()
+    }
+
+    pub(super) fn lines(&self) -> impl Iterator<Item = &'d str> {
+        self.removed.iter().chain(&self.added).copied()
+    }
+
+    /// Adds all lines to the fields of a violation, whose explanation has only the first ones.
+    pub(super) fn mention_in(&self, violation: &mut Violation) {
+        violation.mentions.lines.extend(self.lines().map(str::to_owned));
+    }
+}
+
+/// The first lines of each side, each after a line break and a sign.
+impl Display for Difference<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (sign, lines) in [('-', &self.removed), ('+', &self.added)] {
+            for line in lines.iter().take(LINES_SHOWN) {
+                write!(f, "\n  {sign} {:.1000}", line.replace(char::is_control, " "))?;
+            }
+            if lines.len() > LINES_SHOWN {
+                write!(f, "\n  {sign} and {} more lines", lines.len() - LINES_SHOWN)?;
+            }
+        }
+        Ok(())
+    }
+}
