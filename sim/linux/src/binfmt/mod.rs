@@ -45,7 +45,7 @@ const ASAN_DEFAULTS: &[u8] = b"detect_leaks=0:";
 /// Creates the process tree of a program, with the host's files that it sees below its disk. If the program has a root
 /// directory, its executable is looked up there.
 pub(crate) fn set_up(mut program: Spawn) -> Result<Rc<ProcessTree>, LoadError> {
-    if program.root_directory.is_none() && installation::is_in_virtual_environment(&program.host, &program.path) {
+    if program.root_directory.is_none() && installation::needs_own_path(&program.host, &program.path) {
         let file = links::resolve_on_host(&program.host, &program.path);
         program.started_as = Some(std::mem::replace(&mut program.path, file));
     }
@@ -87,8 +87,7 @@ impl Invocation {
         } else {
             let file = of_host(program, mounts::executable_path(program), program.path.clone())?;
             // A script sees the path by which it was found, and may choose its behaviour by the name of that link.
-            let in_root = program.started_as.as_deref().filter(|_| program.root_directory.is_some());
-            let named = in_root.map_or_else(|| format!("/{}", file.path), to_text);
+            let named = mounts::path_as_started(program).unwrap_or_else(|| format!("/{}", file.path));
             (&program.name, file, named, mounts::command_line(program))
         };
         let bytes = |texts: &[String]| texts.iter().map(|text| text.as_bytes().to_vec()).collect();

@@ -73,9 +73,27 @@ pub(crate) fn own_directory(executable: &Path) -> Option<&Path> {
     executable.parent().filter(|directory| !is_shared(directory))
 }
 
-/// Whether an executable is in the `bin` of a virtual environment. Python finds that environment by the path that it
-/// was started with, so a link there must not be replaced by its target.
-pub(crate) fn is_in_virtual_environment(host: &Executables, executable: &Path) -> bool {
+/// Whether an executable must be started by this path, even if that is a link. Python finds its virtual environment by
+/// that path, and a script may choose its behaviour by it.
+pub(crate) fn needs_own_path(host: &Executables, executable: &Path) -> bool {
+    if is_in_virtual_environment(host, executable) {
+        return true;
+    }
+    // Outside of an installation, the node would not have the link.
+    if own_files(host, executable).is_empty() {
+        return false;
+    }
+    let is_link = files::status(host, executable, Links::Keep).is_ok_and(|found| found.target().is_some());
+    is_link && is_script(host, &resolve_on_host(host, executable))
+}
+
+fn is_script(host: &Executables, path: &Path) -> bool {
+    let Ok(Some(file)) = files::open(host, path) else { return false };
+    file.read().is_ok_and(|contents| contents.bytes().starts_with(b"#!"))
+}
+
+/// Whether an executable is in the `bin` of a virtual environment.
+fn is_in_virtual_environment(host: &Executables, executable: &Path) -> bool {
     let bin = executable.parent().filter(|it| it.is_absolute() && it.ends_with("bin") && *it != Path::new("/usr/bin"));
     bin.is_some_and(|bin| exists(host, &bin.with_file_name(VIRTUAL_ENVIRONMENT)))
 }

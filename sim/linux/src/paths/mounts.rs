@@ -83,6 +83,13 @@ pub(super) fn path_of_mapped(program: &Spawn, real: &Path) -> String {
     format!("/{}", visible.unwrap_or_else(in_lib))
 }
 
+/// The path of a program's command on its node, if that must keep its links.
+pub(crate) fn path_as_started(program: &Spawn) -> Option<String> {
+    let written = program.started_as.as_ref()?;
+    let on_node = if program.root_directory.is_none() { visible_path(program, written) } else { None };
+    Some(on_node.map_or_else(|| to_text(written), |path| format!("/{path}")))
+}
+
 /// The arguments of a program. `argv[0]` is its name, with its directory if the program would not find it in `PATH`.
 /// The name may be that of a link to the executable, because programs such as BusyBox choose their behaviour by it.
 pub(crate) fn command_line(program: &Spawn) -> Vec<String> {
@@ -90,9 +97,8 @@ pub(crate) fn command_line(program: &Spawn) -> Vec<String> {
     let is_searched = lower::PATH.split(':').any(|directory| path.parent() == Some(directory.as_ref()));
     let name_exists = || files::status(&program.host, &program.path.with_file_name(&program.name), Links::Keep).is_ok();
     let is_named_by_path = !is_searched && (relocation(program).is_some() || name_exists());
-    let first = if let Some(written) = &program.started_as {
-        let on_node = if program.root_directory.is_none() { visible_path(program, written) } else { None };
-        on_node.map_or_else(|| to_text(written), |path| format!("/{path}"))
+    let first = if let Some(path) = path_as_started(program) {
+        path
     } else if is_named_by_path {
         to_text(&path.with_file_name(&program.name))
     } else if program.is_test && !is_searched {

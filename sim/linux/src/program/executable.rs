@@ -35,6 +35,8 @@ enum Source {
     GoHelper(GoCommand),
     /// A name to search for, or a path.
     Installed(PathBuf),
+    /// Names to search for and patterns of paths, in the order of preference.
+    FirstInstalled(Vec<String>),
 }
 
 impl Executable {
@@ -73,11 +75,18 @@ impl Executable {
         Executable { name: path.to_owned(), source: Source::GoHelper(go) }
     }
 
-    /// An existing executable, given as a path or as a name to look up in `PATH`. The executable is named after its
-    /// file.
+    /// An existing executable, given as a path or as a name to look up in `PATH` and then in `/usr/sbin`. The
+    /// executable is named after its file.
     pub fn installed(path: impl Into<PathBuf>) -> Executable {
         let path = path.into();
         Executable { name: file_name(&path), source: Source::Installed(path) }
+    }
+
+    /// The first of several executables that exists. Each is a name as for [`Executable::installed`], or a path that
+    /// may contain `*`. Of several matches, the one with the highest number is used. The executable is named after the
+    /// whole list.
+    pub fn first_installed(candidates: &[String]) -> Executable {
+        Executable { name: candidates.join(" or "), source: Source::FirstInstalled(candidates.to_vec()) }
     }
 
     /// Renames the executable, for example to `v2/server` to distinguish it from another release. Signatures contain
@@ -92,9 +101,9 @@ impl Executable {
         &self.name
     }
 
-    /// Builds or locates the executable, and returns its path with symbolic links resolved, except for a link in a
-    /// virtual environment of Python. The work is done only once per process, and runs can then start the executable by
-    /// name. Call this method outside a run.
+    /// Builds or locates the executable, and returns its path with symbolic links resolved, except for an installed
+    /// link to a script, and a link in a virtual environment of Python. The work is done only once per process, and
+    /// runs can then start the executable by name. Call this method outside a run.
     ///
     /// # Errors
     ///
@@ -130,22 +139,39 @@ impl Executable {
             Source::GoHelper(go) => return go.build_helper(Path::new(&self.name)),
             Source::Installed(path) if path.components().count() > 1 => path.clone(),
             Source::Installed(name) => {
-                let directories = std::env::var_os("PATH").unwrap_or_default();
-                let found = std::env::split_paths(&directories)
-                    .map(|directory| directory.join(name))
-                    .find(|path| path.is_file());
-                found.ok_or_else(|| ExecutableError(format!("`{}` is not in PATH: install it", self.name)))?
+                search(name).ok_or_else(|| ExecutableError(format!("`{}` is not in PATH: install it", self.name)))?
+            }
+            Source::FirstInstalled(candidates) => {
+                let found = candidates
+                    .iter()
+                    .find_map(|it| if it.contains('/') { newest_match(it) } else { search(it.as_ref()) });
+                found.ok_or_else(|| {
+                    ExecutableError(format!("cannot find {}: install it, or add it to PATH", self.name))
+                })?
             }
         };
         let in_real_directory = path.parent().and_then(|it| it.canonicalize().ok()).map(|it| it.join(file_name(&path)));
-        if let Some(path) =
-            in_real_directory.filter(|it| installation::is_in_virtual_environment(&Executables::default(), it))
-        {
+        if let Some(path) = in_real_directory.filter(|it| installation::needs_own_path(&Executables::default(), it)) {
             return check(Spawn { path: path.clone(), ..Spawn::default() }).and(Ok(path));
         }
         // Libraries are searched beside the file itself, not beside a link to it.
         check(Spawn { path: path.canonicalize().unwrap_or(path), ..Spawn::default() })
     }
+}
+
+/// Looks a name up in `PATH`, and then where distributions put servers, since only root has that in its `PATH`.
+fn search(name: &Path) -> Option<PathBuf> {
+    let variable = std::env::var_os("PATH").unwrap_or_default();
+    let directories = std::env::split_paths(&variable).chain(["/usr/sbin".into()]);
+    directories.map(|directory| directory.join(name)).find(|path| path.is_file())
+}
+
+/// Of the files that match a pattern, the one whose path has the highest numbers.
+fn newest_match(pattern: &str) -> Option<PathBuf> {
+    let numbers = |path: &PathBuf| -> Vec<u64> {
+        path.to_string_lossy().split(|c: char| !c.is_ascii_digit()).filter_map(|digits| digits.parse().ok()).collect()
+    };
+    glob::glob(pattern).ok()?.flatten().filter(|path| path.is_file()).max_by_key(numbers)
 }
 
 impl DynExecutable for Executable {
@@ -159,7 +185,7 @@ impl DynExecutable for Executable {
     }
 
     fn is_built(&self) -> bool {
-        !matches!(self.source, Source::Installed(_))
+        !matches!(self.source, Source::Installed(_) | Source::FirstInstalled(_))
     }
 
     fn prepare(&self) -> Result<PathBuf, ExecutableError> {
