@@ -1,5 +1,7 @@
 //! The third stage of a run: checks, expectations and metrics.
 
+use std::collections::BTreeSet;
+
 use check::sort;
 use seedbed_core::api::history::History;
 use seedbed_core::base::failure::Requirement;
@@ -10,8 +12,8 @@ use seedbed_core::world::{self, panics};
 use super::phases::Ended;
 use crate::metric::Metrics;
 use crate::scenario::plan::{DECLARED, KNOWN};
-use crate::scenario::{Known, is_minimum_a_guarantee};
-use crate::system::NamedCheck;
+use crate::scenario::{Circumstances, Known, KnownBug, is_minimum_a_guarantee};
+use crate::system::{NamedCheck, releases};
 
 /// A run with its verdict.
 pub(super) struct Judged<'a> {
@@ -22,6 +24,8 @@ pub(super) struct Judged<'a> {
     pub declared: Option<Failure>,
     /// The failures with known signatures.
     pub known: Vec<Failure>,
+    /// What the entries of these failures say about their bugs.
+    pub known_bugs: BTreeSet<KnownBug>,
     /// Why the run has tested nothing, whatever its failures are.
     pub vacuous: Option<Failure>,
     pub metrics: Metrics,
@@ -56,7 +60,7 @@ impl<'a> Ended<'a> {
         for failure in &mut failures {
             complete_mentions(failure, finished);
         }
-        let known = self.take_known(&mut failures);
+        let (known, known_bugs) = self.take_known(&mut failures);
         self.counters.extend(known.iter().map(|failure| (format!("{KNOWN}{}", failure.signature), 1)));
         let declared = if failures.iter().all(is_declared) { failures.drain(..).next() } else { None };
         if declared.is_some() {
@@ -67,19 +71,20 @@ impl<'a> Ended<'a> {
         if let (Some(vacuous), Some(known)) = (&mut vacuous, known.first()) {
             vacuous.explanation += &format!("; the run has the known failure {}", known.signature);
         }
-        Judged { ended: self, failures, declared, known, vacuous, metrics }
+        Judged { ended: self, failures, declared, known, known_bugs, vacuous, metrics }
     }
 
     /// Sorts the failures, and takes those that the scenario tolerates in this run. A violation after which the run has
     /// gone on becomes a failure now if the run lacks what its entry needs.
-    fn take_known(&self, failures: &mut Vec<Failure>) -> Vec<Failure> {
+    fn take_known(&self, failures: &mut Vec<Failure>) -> (Vec<Failure>, BTreeSet<KnownBug>) {
         let plan = &self.prepared.run.plan;
         let has_settings = plan.expect.known.iter().any(|known| !known.with.is_empty());
         let settings = if has_settings { plan.settings(self.prepared.instance.as_ref()) } else { toml::Table::new() };
-        let unmet = |known: &Known| known.unmet_condition(&self.counters, &settings);
-        let valid = Vec::from_iter(plan.expect.known.iter().filter(|known| unmet(known).is_none()));
-        let is_known = |failure: &Failure| valid.iter().any(|known| known.names(failure));
-        let is_harmless = |failure: &Failure| valid.iter().any(|known| !known.ends_run && known.names(failure));
+        let run = Circumstances { counters: &self.counters, settings, releases: releases() };
+        let excusing = || plan.expect.known.iter().filter(|known| known.avoid.is_none());
+        let entry_of = |failure: &Failure| excusing().find(|known| known.matches(failure, &run));
+        let is_known = |failure: &Failure| entry_of(failure).is_some();
+        let is_harmless = |failure: &Failure| excusing().any(|known| !known.ends_run && known.matches(failure, &run));
 
         let mut known = world::with(|world| std::mem::take(&mut world.failures.tolerated));
         failures.extend(known.extract_if(.., |failure| !is_harmless(failure)));
@@ -93,11 +98,12 @@ impl<'a> Ended<'a> {
         }
         known.extend(failures.extract_if(.., |failure| is_known(failure)));
         for failure in failures {
-            if let Some(lack) = plan.expect.known.iter().filter(|known| known.names(failure)).find_map(unmet) {
-                failure.explanation += &format!("\nthis may be a new bug: the known one needs {lack}");
+            if let Some(remark) = resemblance(&plan.expect.known, failure, &run) {
+                failure.explanation += &format!("\n{remark}");
             }
         }
-        known
+        let bugs = known.iter().filter_map(entry_of).filter_map(Known::described_bug).cloned().collect();
+        (known, bugs)
     }
 
     fn check_that_found(&self, failure: &Failure) -> Option<&'static str> {
@@ -147,6 +153,18 @@ impl<'a> Ended<'a> {
         }
         failures
     }
+}
+
+/// Says which known bug a failure may be although it is not excused, or else why it is not one with its signature.
+fn resemblance(entries: &[Known], failure: &Failure, run: &Circumstances<'_>) -> Option<String> {
+    let suspect = entries.iter().find(|known| known.matches(failure, run));
+    if let Some(Known { bug, avoid: Some(setting), .. }) = suspect {
+        return Some(format!(
+            "this may be a known bug, which cannot be told from a new one: {bug}; to leave out its cause, set {setting}"
+        ));
+    }
+    let lack = entries.iter().find(|known| known.names(failure))?.unmet_condition(failure, run)?;
+    Some(format!("this may be a new bug: the known one needs {lack}"))
 }
 
 /// The failure for a violation that the check `name` has found in a run.

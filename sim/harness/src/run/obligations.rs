@@ -40,6 +40,8 @@ pub struct Obligation {
     pub attempts: u64,
     /// How many of the attempts took effect.
     pub effects: u64,
+    /// The number of runs in which it took effect.
+    pub effective_runs: u64,
     /// Why it had no effect in one of the runs, if that is known.
     pub reason: Option<String>,
 }
@@ -57,6 +59,7 @@ impl Obligation {
             runs: 1,
             attempts: made,
             effects: effective,
+            effective_runs: u64::from(effective > 0),
             reason: None,
         }
     }
@@ -78,7 +81,7 @@ fn starts(rule: &FaultRule, action: &str) -> bool {
 impl Judged<'_> {
     /// The obligations and the excuses of the run. It can be called only once.
     pub(super) fn account(&self) -> (Vec<Obligation>, Excuses) {
-        let Ledger { attempts, mut excuses } = take_ledger();
+        let Ledger { attempts, mut excuses, inapplicable } = take_ledger();
         let ended = &self.ended;
         let run = ended.prepared.run;
 
@@ -97,7 +100,7 @@ impl Judged<'_> {
             |name: &String| Obligation { is_optional: true, ..Obligation::new(ObligationKind::Check, name, checked) };
         let is_counted = |name: &&String| all.iter().any(|it| it.kind == ObligationKind::Check && it.name == **name);
         let checks = Vec::from_iter(run.description.checks.iter().filter(|name| !is_counted(name)).map(check));
-        all.extend(checks);
+        all.extend(checks.into_iter().filter(|check| !inapplicable.contains(&check.name.as_str())));
         all.extend(ended.of_assertions());
         // A declared failure is what its scenario is about, and ends the run early.
         if self.declared.is_some() {

@@ -22,8 +22,8 @@ use super::{Executed, Execution};
 use crate::metric::Metrics;
 use crate::scenario::freeze::FrozenFault;
 use crate::scenario::plan::Replay;
-use crate::scenario::{self, Bounds};
-use crate::system::{Excuse, Excuses};
+use crate::scenario::{self, Bounds, KnownBug};
+use crate::system::{Excuse, Excuses, Release, releases};
 
 /// How a run ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -59,6 +59,8 @@ pub struct Report {
     pub declared: Option<Failure>,
     /// The failures that the scenario lists as known. They do not affect the outcome.
     pub known: Vec<Failure>,
+    /// The bugs of these failures, as far as the scenario describes them.
+    pub known_bugs: BTreeSet<KnownBug>,
     /// The reason why the run tested nothing, if it did not. Such a run is *vacuous*. Unless it also has a violation,
     /// its outcome is unknown, and `failure` has the same value as this field.
     ///
@@ -106,6 +108,8 @@ pub struct Report {
     /// Why faults were skipped or never fired. There is one line for each `[[fault]]` to which this happened, and one
     /// for each action that was started and never succeeded.
     pub skipped_faults: Vec<String>,
+    /// The keys of `[swarm]` whose kinds of fault were off, and the rules that it has left out.
+    pub faults_off: Vec<String>,
     /// What the scenario declares, and how often that took effect. A sweep requires an effect in at least one run.
     pub obligations: Vec<Obligation>,
     /// The excuses that the run has used.
@@ -129,6 +133,8 @@ pub struct Report {
 pub struct ProgramsReport {
     /// The files of the host on which the digest depends.
     pub files: HostFiles,
+    /// The releases that the servers have printed, if the scenario says how to recognize them.
+    pub releases: BTreeSet<Release>,
     /// What programs requested but were denied, although a real host might provide it. This includes calls such as
     /// `io_setup` and, for a program with an overlay, paths outside the overlay.
     pub declined: BTreeSet<String>,
@@ -243,6 +249,7 @@ impl Judged<'_> {
         let mut failures = self.failures.into_iter();
         let failure = failures.next();
         let has_failed = failure.is_some() || self.declared.is_some();
+        programs.releases = releases();
         programs.points = attempt.and_then(|notes| notes.points);
         programs.unmatched_replies = finished.history.unmatched_replies();
         world::with(|world| {
@@ -270,6 +277,7 @@ impl Judged<'_> {
             later_failures: failures.collect(),
             declared: self.declared,
             known: self.known,
+            known_bugs: self.known_bugs,
             digest: format!("{:032x}", digest(run, world, &faults)),
             world: format!("{world:032x}"),
             virtual_ns: finished.end_ns,
@@ -279,6 +287,7 @@ impl Judged<'_> {
             held_probes,
             warnings,
             draws: run.plan.draws.clone(),
+            faults_off: run.plan.faults_off.clone(),
             settings: run.plan.names_of_settings(),
             faults,
             main_begins_ns: injector.main_begins(),

@@ -110,7 +110,7 @@ impl Composer<'_> {
         }
     }
 
-    /// Replaces `include = PATH` by `include = [PATH, TEXT]` in the entries of `files`, also within draws.
+    /// Replaces `include = PATH` by `include = [PATH, TEXT]` in the entries of `files` and `settings`, also within draws.
     fn include(&mut self, directory: &Path, value: &mut Value, is_entry: bool) -> Result<()> {
         if let Value::Array(array) = value {
             return array.iter_mut().try_for_each(|element| self.include(directory, element.get_mut(), is_entry));
@@ -121,8 +121,12 @@ impl Composer<'_> {
                 let path = if file.starts_with(Presets::DIRECTORY) { file.into() } else { directory.join(file) };
                 let text = Value::String(self.read(&path, value)?.text().to_owned());
                 *value.get_mut() = Value::Array(vec![value.clone(), Spanned::new(value.span(), text)]);
+            } else if let Some(settings) = value.get_mut().as_table_mut().filter(|_| key == "settings") {
+                for setting in settings.values_mut() {
+                    self.include(directory, setting.get_mut(), true)?;
+                }
             } else {
-                // The key of an entry is an absolute path.
+                // The key of an entry of `files` is an absolute path.
                 self.include(directory, value.get_mut(), is_entry || key.starts_with('/'))?;
             }
         }

@@ -121,14 +121,16 @@ impl Draft {
         recovery.remove_draws(&mut tree, draws.problems);
         let mut phases = entries::phases(&tree);
         recovery.problems.extend(entries::remove_disabled(&mut tree));
+        let mut faults_off = Vec::new();
         if let (Some((system, description)), Some(mut swarm)) = (system, Generator::of(&mut tree, choices)) {
             swarm.generate(system, description, &mut phases);
             draws.made.extend(swarm.made);
+            faults_off = swarm.faults_off;
             // The passes then reach both ends of each declared range.
             draws.widest = draws.widest.max(4);
             recovery.problems.extend(swarm.problems);
         }
-        let plan = recovery.read(&mut tree).map(|plan| Plan { draws: draws.made, phases, ..plan });
+        let plan = recovery.read(&mut tree).map(|plan| Plan { draws: draws.made, faults_off, phases, ..plan });
         let Recovery { mut problems, suppressed, .. } = recovery;
         if let Some(plan) = &plan {
             problems.extend(

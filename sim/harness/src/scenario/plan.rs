@@ -71,6 +71,9 @@ pub struct Plan {
     /// Every draw that was made: its key path, such as `system.servers` or `fault[cut].at`, and its value as TOML.
     #[serde(skip)]
     pub draws: Vec<(String, String)>,
+    /// The keys of `[swarm]` whose kinds of fault are off, and the rules that it leaves out.
+    #[serde(skip)]
+    pub(crate) faults_off: Vec<String>,
     /// The phases whose workloads the file specifies, possibly as none.
     #[serde(skip)]
     pub(crate) phases: Set<Phase>,
@@ -283,7 +286,7 @@ impl Default for RunTable {
     fn default() -> Self {
         let cpu = seedbed_core::kernel::CpuModel::default();
         RunTable {
-            setup_timeout: Time::from_nanos(10_000_000_000),
+            setup_timeout: Time::from_secs(30),
             main: Time::from_nanos(6_000_000_000),
             quiet: Time::from_nanos(15_000_000_000),
             seeds_per_setup: 1,

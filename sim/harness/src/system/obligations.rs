@@ -95,6 +95,8 @@ pub(crate) struct Attempts {
 pub(crate) struct Ledger {
     pub attempts: BTreeMap<(ObligationKind, String), Attempts>,
     pub excuses: Excuses,
+    /// The checks that had nothing to do with this run.
+    pub inapplicable: Vec<&'static str>,
 }
 
 thread_local! {
@@ -111,6 +113,12 @@ pub fn note_attempts(kind: ObligationKind, name: &str, count: u64) {
 /// Counts those of the [attempts](note_attempts) that have taken effect.
 pub fn note_effects(kind: ObligationKind, name: &str, count: u64) {
     LEDGER.with_borrow_mut(|ledger| ledger.attempts.entry((kind, name.to_owned())).or_default().effective += count);
+}
+
+/// Notes that a check does not apply to this run, such as that of another model. Reports then do not count the run
+/// among those that it has checked.
+pub fn note_inapplicable(check: &'static str) {
+    LEDGER.with_borrow_mut(|ledger| ledger.inapplicable.push(check));
 }
 
 /// Counts one use of an excuse. It can be called during a run, and from a check.

@@ -74,6 +74,15 @@ pub struct Swarm {
     /// runs perform it while one server is partitioned, and no run performs it otherwise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub load: Option<String>,
+    /// The keys of `[system]` that an upgrade changes, such as `{ version = "next" }`. Half of the runs then restart
+    /// one server after another with these values, while the clients keep working.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<std::collections::BTreeMap<String, serde_json::Value>>")]
+    pub upgrade: Option<toml::Table>,
+    /// The rules and episodes that no run has, such as `"growing-delay"`. The generated faults of a run have these
+    /// names after `swarm-`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub without: Vec<String>,
     /// The roles that run your own code, if the system is an application of several services. The other servers are its
     /// dependencies. The swarm then draws the faults that applications meet, and fails system calls only in these
     /// roles. `crashes`, `partitions` and `crash_states` default to `false`.
@@ -109,6 +118,8 @@ impl Default for Swarm {
             workloads: Vec::new(),
             actions: None,
             load: None,
+            upgrade: None,
+            without: Vec::new(),
             application: None,
             points: None,
         }

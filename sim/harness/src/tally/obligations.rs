@@ -31,6 +31,7 @@ impl Obligations {
                     sum.runs += other.runs;
                     sum.attempts += other.attempts;
                     sum.effects += other.effects;
+                    sum.effective_runs += other.effective_runs;
                     let reasons = sum.reason.iter().chain(&other.reason);
                     sum.reason = reasons.max().filter(|_| sum.effects == 0).cloned();
                 }

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use seedbed::system::{Excuses, ObligationKind};
+use seedbed::system::{Excuses, ObligationKind, Release};
 
 use crate::base::text::count;
-use crate::sweep::summary::Summary;
+use crate::sweep::scope::Occurrences;
+use crate::sweep::summary::{ScenarioRow, Summary};
 
 /// More checks than this are only counted.
 const MAX_NAMED: usize = 6;
@@ -31,6 +32,30 @@ pub(crate) fn lines(summary: &Summary) -> Vec<String> {
         many => format!(", {many} checks and invariants"),
     };
     vec![format!("took effect: {effects}"), format!("checked: liveness{checks}")]
+}
+
+/// `etcd 3.4.23 and etcd 3.5.16`
+pub(crate) fn releases(row: &ScenarioRow) -> String {
+    Vec::from_iter(row.scope.releases.iter().map(Release::to_string)).join(" and ")
+}
+
+/// The guarantees of a scenario, by the number of runs that have checked them.
+pub(crate) fn guarantees(row: &ScenarioRow) -> BTreeMap<u64, Vec<String>> {
+    let mut by_runs = BTreeMap::<u64, Vec<String>>::new();
+    for check in row.obligations.0.iter().filter(|it| it.kind == ObligationKind::Check) {
+        // That check stands for all assertions, which are listed by their messages.
+        if check.name != "always" {
+            by_runs.entry(check.effective_runs).or_default().push(check.name.clone());
+        }
+    }
+    by_runs
+}
+
+/// A line for each known bug that has a description.
+pub(crate) fn known_bugs(row: &ScenarioRow) -> impl Iterator<Item = String> {
+    let line =
+        |Occurrences { bug, runs, seed }: &Occurrences| format!("{}, first seed {seed}: {bug}", count(*runs, "run"));
+    row.scope.known_bugs.iter().map(line)
 }
 
 /// `excused: 2 known-failure, 1 vacuous-run`, or `None` if no excuse was used.

@@ -82,6 +82,9 @@ pub(crate) fn ending(report: &Report, verbose: bool) -> String {
         text += &format!("\n{} {} at {}\n", "known".yellow().bold(), known.signature, Stamp(known.at_ns));
         text += &indented(&known.explanation);
     }
+    for bug in &report.known_bugs {
+        text += &indented(&format!("known bug: {bug}"));
+    }
     text += &format!("\n{}\n", verdict(report));
     if let Some(failure) = report.failure.as_ref().or(report.declared.as_ref()) {
         text += &indented(&failure.explanation);

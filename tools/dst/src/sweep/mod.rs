@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `definition` | the settings that determine the runs of a sweep |
 //! | `engine` | carries out a sweep, on this host or on a cluster |
-//! | `tally`, `totals` | counts the results of runs into totals: `bugs`, `counters`, `planted`, `probes`, `unexercised`, `unmatched` |
+//! | `tally`, `totals` | counts the results of runs into totals: `bugs`, `counters`, `planted`, `probes`, `scope`, `unexercised`, `unmatched` |
 //! | `confirm`, `canary` | repeats and saves the run of each bug; searches for a planted bug |
 //! | `summary`, `failure` | the totals as they are reported |
 //! | `code_coverage` | the code of executables that the runs have reached, as it is reported |
@@ -35,6 +35,7 @@ pub(crate) mod points;
 pub(crate) mod probes;
 mod refresh;
 pub(crate) mod results;
+pub(crate) mod scope;
 pub(crate) mod summary;
 pub(crate) mod tally;
 pub(crate) mod test;

@@ -21,6 +21,7 @@ use super::drift::Drift;
 use super::failure::{Failure, failure};
 use super::planted::Search;
 use super::points::PointCoverage;
+use super::scope::Scope;
 use super::totals::{Counts, Row, RunError, Totals, Warning, add_excuses};
 use super::unexercised::Unexercised;
 use super::unmatched::UnmatchedReplies;
@@ -218,6 +219,9 @@ pub(crate) struct ScenarioRow {
     pub counters: Counters,
     /// What the scenario declares, and how often that took effect.
     pub obligations: Obligations,
+    /// The releases, the faults that were off, and the known bugs.
+    #[serde(flatten)]
+    pub scope: Scope,
     /// How often each excuse was used.
     pub excuses: Excuses,
     /// The metrics of the system, in [a sample](Definition::measured_seeds) of the runs.
@@ -365,6 +369,11 @@ impl Deref for ScenarioRow {
 pub(crate) const OPERATIONS: [&str; 3] = ["ops_ok", "ops_failed", "ops_unknown"];
 
 impl ScenarioRow {
+    /// Whether the scenario tests a release of a server. Its summary must then suffice for a reader of the log of CI.
+    pub(crate) fn tests_a_release(&self) -> bool {
+        !self.scope.releases.is_empty()
+    }
+
     /// The number of injected faults.
     pub(crate) fn faults(&self) -> u64 {
         Fault::<()>::NAMES.iter().filter_map(|name| self.counters.get(*name)).sum()
@@ -432,6 +441,7 @@ fn rows(scenarios: &[Swept], totals: &Totals) -> (Vec<ScenarioRow>, BTreeMap<Str
             setup_seconds: row.setup_cpu.as_secs_f64(),
             counters,
             obligations: row.obligations.clone(),
+            scope: row.scope.clone(),
             excuses: row.excuses.clone(),
             metrics: metrics.into(),
             abandoned: row.is_abandoned(),

@@ -177,6 +177,7 @@ impl<'a> Tally<'a> {
         row.vacuous = Vacuous::sum(row.vacuous.take(), Vacuous::of_run(subject, report));
         row.unmatched.add_run(&report.programs.unmatched_replies);
         row.points.add_run(report);
+        row.scope.add_run(report);
         row.obligations.add(&report.obligations);
         add_excuses(&mut row.excuses, report.excuses.clone());
         add_excuses(&mut row.excuses, [(Excuse::RetriedRun, u64::from(report.measured.is_retry))]);

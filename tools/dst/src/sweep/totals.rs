@@ -20,6 +20,7 @@ use super::drift::Drift;
 use super::host_files::UsedFiles;
 use super::planted::Search;
 use super::points::TriedPoints;
+use super::scope::Scope;
 use super::unexercised::Unexercised;
 use super::unmatched::UnmatchedReplies;
 use super::vacuous::Vacuous;
@@ -65,7 +66,7 @@ pub(crate) struct Totals {
 }
 
 /// The version of the serialized forms of [`Totals`] and [`Definition`].
-pub(crate) const FORMAT: u32 = 9;
+pub(crate) const FORMAT: u32 = 10;
 
 impl Totals {
     /// The totals before the first run.
@@ -223,6 +224,7 @@ pub(crate) struct Row {
     /// The replies that matched no pattern.
     pub unmatched: UnmatchedReplies,
     pub points: TriedPoints,
+    pub scope: Scope,
     pub obligations: Obligations,
     pub excuses: Excuses,
 }
@@ -249,6 +251,7 @@ impl Row {
         self.vacuous = Vacuous::sum(self.vacuous.take(), other.vacuous.clone());
         self.unmatched.add(&other.unmatched);
         self.points.add(&other.points);
+        self.scope.add(other.scope.clone());
         self.obligations.add(&other.obligations.0);
         add_excuses(&mut self.excuses, other.excuses.clone());
         // Each shard abandons a scenario on its own.

@@ -18,7 +18,7 @@ use super::requests::{Echo, Generate, Request};
 use super::wire::NODE;
 use crate::violations::report_violation;
 
-/// How long a node may take to initialize itself: a little less than the default of `setup_timeout` in `[run]`.
+/// How long a node may take to initialize itself. It is less than the default of `setup_timeout` in `[run]`.
 const INITIALIZATION: Duration = Duration::from_secs(9);
 
 /// Waits until each node has answered `init`, and `topology` if it gets one. The first client does it for all.

@@ -16,7 +16,7 @@ use crate::programs::base::template::CLIENT;
 use crate::programs::config::operations;
 use crate::programs::config::params::Params;
 use crate::programs::config::request::Requests;
-use crate::programs::config::role::{Role, Source, installed};
+use crate::programs::config::role::{Role, Source, first_installed, installed};
 use crate::programs::wire::SHELL;
 
 /// The system of a scenario with `name = "programs"`; see "Programs" in the Seedbed book. It holds `[system]` as
@@ -109,7 +109,7 @@ impl Programs {
     /// The executables of the roles and their versions, and those that steps and requests run. Each is listed once.
     /// Those in images are left out.
     pub(super) fn executables(&self) -> Vec<Executable> {
-        let mut all = Vec::new();
+        let mut all = Vec::from_iter(first_installed(&self.read::<Vec<String>>("installation")));
         let mut commands = Vec::new();
         for (name, role) in self.roles() {
             let versions = entries(role.get("versions")).filter_map(|(_, command)| command.as_str()).map(installed);
@@ -164,6 +164,8 @@ impl Programs {
             "setup"
         } else if !are_actions_unchanged {
             "actions"
+        } else if self.differs("installation", &params.installation) {
+            "installation"
         } else if self.differs("events", &params.events) {
             "events"
         } else if self.differs("selectors", &params.selectors) {

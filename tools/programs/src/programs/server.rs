@@ -179,6 +179,6 @@ fn watcher(params: Rc<Params>, ready_sender: mpsc::UnboundedSender<()>) -> impl 
             _ = ready_sender.send(());
             event::observe_named(&events::event_name(READY), toml::Table::new());
         }
-        events::observe(&params.events, line);
+        params.observe(line);
     }
 }

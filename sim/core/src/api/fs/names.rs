@@ -96,6 +96,12 @@ fn remove_target(world: &mut World, from: &Dentry, to: &Dentry) -> io::Result<Op
     disk.namespace().lookup(&to.path, Follow::Never, to.caller.clone()).map(Some)
 }
 
+/// Replaces the permissions of the file at a path.
+pub async fn chmod(path: &str, permissions: u32) -> io::Result<()> {
+    let file = find(path, Follow::Always).await?;
+    set_attributes("chmod", &file, &|old| Attributes { mode: old.file_type() | permissions, ..old }).await
+}
+
 /// Changes the mode, the owner or the times of a file, which sets its ctime.
 pub async fn set_attributes(op: &'static str, of: &Dentry, new: &dyn Fn(Attributes) -> Attributes) -> io::Result<()> {
     change(op, &of.path, "", |disk| {

@@ -153,7 +153,9 @@ impl Run<'_> {
         let mut forked = self.fork_at(&losses, &faults, &shown.report)?.into_iter();
         // A replay makes all executions again, so it needs the files of each.
         let mut files = shown.report.programs.files.clone();
-        let (mut known, mut digests) = (Vec::new(), XxHash3_128::new());
+        let mut known = Vec::new();
+        let mut known_bugs = Vec::new();
+        let mut digests = XxHash3_128::new();
         let mut shown_execution = Execution::default();
         let mut opened = 0;
         for loss in &losses {
@@ -171,6 +173,7 @@ impl Run<'_> {
                 break;
             }
             add_new(&mut known, again.report.known);
+            known_bugs.extend(again.report.known_bugs);
         }
         // Only now is it known which execution to capture.
         if !capture.is_empty() {
@@ -181,6 +184,7 @@ impl Run<'_> {
         count(losses[..opened].iter(), enumeration, &mut report.counters);
         report.counters.extend(known.iter().map(|failure| (format!("{KNOWN}{}", failure.signature), 1)));
         add_new(&mut report.known, known);
+        report.known_bugs.extend(known_bugs);
         digests.write(report.digest.as_bytes());
         report.digest = format!("{:032x}", digests.finish_128());
         report.programs.files = files;

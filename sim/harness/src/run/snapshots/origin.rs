@@ -86,6 +86,7 @@ impl Origin {
 fn setup_of(plan: &Plan) -> String {
     // The pattern names all fields, so that a new one is not forgotten.
     let Plan {
+        faults_off: _,
         system,
         run,
         network,

@@ -6,7 +6,7 @@
 use seedbed_core::base::{Phase, Time};
 use toml::{Spanned, Table, Value};
 
-use super::template::{Episode, Rule};
+use super::template::{Actions, Episode, Rule};
 use super::{Generator, PREFIX, Subject, scale};
 use crate::document;
 use crate::scenario::entries;
@@ -19,7 +19,7 @@ impl Generator<'_> {
             return None;
         }
         let given_main: Option<Time> = self.read::<Table>("run")?.remove("main").and_then(|main| main.try_into().ok());
-        for episode in &subject.template().episodes {
+        for episode in subject.template().episodes.iter().filter(|it| !subject.swarm.without.contains(&it.name)) {
             let name = format!("{PREFIX}{}", episode.name);
             let main = subject.scaled(episode.main.clone());
             let fits = given_main.is_none_or(|given| main.clone().try_into().is_ok_and(|needed: Time| given >= needed));
@@ -54,6 +54,10 @@ impl Generator<'_> {
             }
             // The faults of an episode depend on each other's times.
             let rule = Rule { is_paced: false, ..rule.clone() };
+            if rule.is_rolling {
+                self.add_for_each_server(subject, &name, &rule);
+                continue;
+            }
             let Some(steps) = rule.steps else {
                 self.add_rule(subject, &name, rule);
                 continue;
@@ -64,12 +68,24 @@ impl Generator<'_> {
                 self.add_rule(subject, &format!("{name}-{step}"), rule);
             }
         }
-        if episode.has_actions {
-            self.add_actions(subject);
+        if let Some(mode) = episode.actions {
+            self.add_actions(subject, mode);
         }
         let has_others = self.resolve("swarm.with_episode", subject.template().mix.with_episode.clone());
-        if has_others == Value::Boolean(true) {
+        if has_others == Value::Boolean(true) && episode.actions != Some(Actions::Undisturbed) {
             self.add_faults(subject);
+        }
+    }
+
+    /// Appends a rule for each server, beginning with any of them. The times are spread evenly up to that of the rule.
+    fn add_for_each_server(&mut self, subject: &Subject<'_>, name: &str, rule: &Rule) {
+        let mut servers = subject.servers();
+        let first = self.choices.index(&format!("fault[{name}]#first"), servers.len().max(1));
+        servers.rotate_left(first);
+        for (server, position) in servers.iter().zip(1..) {
+            let mut rule = Rule { server: Some((*server).to_owned()), ..rule.clone() };
+            scale(&mut rule.keys["at"], f64::from(position) / servers.len() as f64);
+            self.add_rule(subject, &format!("{name}-{position}"), rule);
         }
     }
 }

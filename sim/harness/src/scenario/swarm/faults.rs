@@ -4,7 +4,7 @@ use seedbed_core::base::collections::{Map, Set};
 use seedbed_core::base::{Offset, Time};
 use toml::{Table, Value};
 
-use super::template::Rule;
+use super::template::{Actions, Rule};
 use super::{Generator, PREFIX, Subject, scale};
 use crate::document;
 use crate::scenario::draw::Draws;
@@ -34,6 +34,18 @@ pub(super) fn targets(swarm: &Swarm) -> impl Iterator<Item = (&'static str, &str
         Affected::Only(target) => Some((key, target.as_str())),
         Affected::None | Affected::All => None,
     })
+}
+
+/// The keys of the kinds of fault that are off, and the names of the rules that are left out.
+pub(super) fn left_out(swarm: &Swarm) -> Vec<String> {
+    let of_nodes = kinds(swarm).map(|(key, affected, _)| (key, *affected == Affected::None));
+    let others = [
+        ("client_restarts", !swarm.client_restarts),
+        ("drift_ppm", swarm.drift_ppm == 0),
+        ("clock_offset", swarm.clock_offset == Time::ZERO),
+    ];
+    let keys = of_nodes.into_iter().chain(others).filter(|(_, is_off)| *is_off);
+    keys.map(|(key, _)| key.to_owned()).chain(swarm.without.iter().cloned()).collect()
 }
 
 /// The values of the placeholders of one rule, by their names without `$`.
@@ -79,7 +91,7 @@ impl Generator<'_> {
     }
 
     /// Appends rules for a subset of the actions that are possible with these parameters.
-    pub(super) fn add_actions(&mut self, subject: &Subject<'_>) {
+    pub(super) fn add_actions(&mut self, subject: &Subject<'_>, mode: Actions) {
         let Subject { description, instance, nodes, swarm, .. } = subject;
         let actions = swarm.actions.as_ref().unwrap_or(&description.actions);
         for action in actions.iter().filter(|action| swarm.load.as_ref() != Some(action)) {
@@ -90,13 +102,16 @@ impl Generator<'_> {
                     && instance.action_args(action, Table::new()).is_ok()
                     && instance.admits(action, 1, &Table::new()).is_ok()
             };
-            if self.is_enabled(&name, subject.template().action.chance) && is_possible() {
+            let is_enabled = mode == Actions::Undisturbed || self.is_enabled(&name, subject.template().action.chance);
+            if is_enabled && is_possible() {
                 let mut rule = subject.template().action.clone();
                 let (action, on) = (action.as_str(), format!("random({OPERATOR})"));
                 let action = toml::toml! { action = { name = action, on = on } };
                 rule.keys.insert("do".to_owned(), action.into());
                 self.add_rule(subject, &name, rule);
-                self.strike_during(subject, &name);
+                if mode == Actions::Usual {
+                    self.strike_during(subject, &name);
+                }
             }
         }
     }
@@ -120,7 +135,10 @@ impl Generator<'_> {
 
     /// Appends a rule of the template under a name. Returns false if the system survives none of its alternatives.
     pub(super) fn add_rule(&mut self, subject: &Subject<'_>, name: &str, rule: Rule) -> bool {
-        let Rule { after, is_paced, mut needs, mut keys, .. } = rule;
+        if subject.swarm.without.contains(&rule.name) {
+            return false;
+        }
+        let Rule { after, is_paced, mut needs, mut keys, server, .. } = rule;
         let path = format!("fault[{name}]");
         let mix = &subject.template().mix;
 
@@ -137,7 +155,8 @@ impl Generator<'_> {
         }
 
         // An alternative that lacks a placeholder is dropped, but any other key that lacks one drops the whole rule.
-        let placeholders = self.draw_placeholders(subject, &path);
+        let mut placeholders = self.draw_placeholders(subject, &path);
+        placeholders.extend(server.map(|name| ("server", name.into())));
         if let Some(Value::Array(alternatives)) = keys["do"].get_mut("one_of") {
             alternatives.retain_mut(|alternative| substitute(alternative, &placeholders));
             let Some(one) = self.choose(&format!("{path}#alternative"), alternatives).cloned() else { return false };
@@ -206,8 +225,10 @@ impl Generator<'_> {
             all.extend([("before_expiry", percent(80)), ("after_expiry", percent(200))]);
         }
         all.extend(swarm.load.as_deref().map(|action| ("load", action.into())));
-        let server_count = subject.nodes.iter().filter(|node| subject.server_roles().contains(&&*node.role)).count();
-        all.extend((server_count > 1).then(|| ("several_servers", true.into())));
+        all.extend(swarm.upgrade.clone().map(|keys| ("upgrade", keys.into())));
+        let has_actions = !swarm.actions.as_ref().unwrap_or(&description.actions).is_empty();
+        all.extend(has_actions.then(|| ("actions", true.into())));
+        all.extend((subject.servers().len() > 1).then(|| ("several_servers", true.into())));
         let read_errors = all.get(if subject.runs_programs() { "corruption" } else { "disk_errors" }).cloned();
         all.extend(read_errors.map(|target| ("read_errors", target)));
         let programs = all.get("kills").filter(|_| subject.runs_programs()).cloned();
@@ -239,6 +260,12 @@ impl Subject<'_> {
         roles.filter(|role| self.nodes.iter().any(|node| node.role == *role)).collect()
     }
 
+    /// The names of the nodes of these roles.
+    pub(super) fn servers(&self) -> Vec<&str> {
+        let roles = self.server_roles();
+        self.nodes.iter().filter(|node| roles.contains(&&*node.role)).map(|node| node.name.as_str()).collect()
+    }
+
     /// The target of a kind of fault, if the system survives it.
     pub(super) fn nodes_of(&self, affected: &Affected, with_clients: bool) -> Option<String> {
         match affected {
@@ -264,8 +291,8 @@ fn substitute(value: &mut Value, placeholders: &Placeholders) -> bool {
                 match placeholders.get(name) {
                     None => return false,
                     Some(Value::String(word)) => replaced.extend([word, rest]),
-                    Some(number) => {
-                        *value = number.clone();
+                    Some(whole) => {
+                        *value = whole.clone();
                         return true;
                     }
                 }

@@ -31,7 +31,7 @@ use serde::de::DeserializeOwned;
 use toml::{Spanned, Value};
 
 pub use self::settings::declared_draw;
-use self::template::Template;
+use self::template::{Actions, Template};
 use super::draw::{Choices, Draws};
 use super::error::{Diagnostic, suggest};
 use super::locate::value_at;
@@ -51,6 +51,8 @@ pub(super) struct Generator<'a> {
     choices: Choices,
     /// The settings that the swarm has chosen: their key paths, and their values as TOML.
     pub made: Vec<(String, String)>,
+    /// The kinds of fault and the rules that the swarm leaves out.
+    pub faults_off: Vec<String>,
     /// The errors in `[swarm]` and in the system's declarations.
     pub problems: Vec<Diagnostic>,
 }
@@ -70,7 +72,7 @@ impl<'a> Generator<'a> {
     /// The generator for a tree that has `[swarm]`.
     pub(super) fn of(tree: &'a mut Table, choices: Choices) -> Option<Generator<'a>> {
         let span = tree.get("swarm")?.span();
-        Some(Generator { tree, span, choices, made: Vec::new(), problems: Vec::new() })
+        Some(Generator { tree, span, choices, made: Vec::new(), faults_off: Vec::new(), problems: Vec::new() })
     }
 
     /// Generates the swarm. `phases` are those whose workloads the scenario specifies.
@@ -103,6 +105,7 @@ impl<'a> Generator<'a> {
         let timers = timers::of(swarm.timeout, &instance.params());
         let mut subject = Subject { description, instance: instance.as_ref(), nodes: instance.nodes(), swarm, timers };
         self.validate(&subject)?;
+        self.faults_off = faults::left_out(&subject.swarm);
 
         let episode = self.choose_episode(&subject);
         let mut args = subject.template().args.clone();
@@ -127,7 +130,7 @@ impl<'a> Generator<'a> {
             // The nodes that remain are a bare majority, so they must keep their data and their places.
             (subject.swarm.corruption, subject.swarm.wipes) = (Affected::None, Affected::None);
         } else {
-            self.add_actions(&subject);
+            self.add_actions(&subject, Actions::Usual);
         }
         // Crash states are best checked in a run without other faults.
         if !has_images {
@@ -137,7 +140,8 @@ impl<'a> Generator<'a> {
     }
 
     /// Reports the values of `[swarm]` that their types admit, and that are wrong nevertheless.
-    fn validate(&mut self, Subject { description, instance, swarm, .. }: &Subject<'_>) -> Option<()> {
+    fn validate(&mut self, subject: &Subject<'_>) -> Option<()> {
+        let Subject { description, instance, swarm, .. } = subject;
         let mut problems = Vec::new();
         let mut report = |key, problem: Diagnostic| {
             problems.push(problem.at(value_at(self.tree, &["swarm", key]).map_or(self.span.clone(), Spanned::span)));
@@ -163,6 +167,14 @@ impl<'a> Generator<'a> {
         if !has_points && value_at(self.tree, &["swarm", "points"]).is_some() {
             let help = "it needs `application`, and a client that is a test suite";
             report("points", Diagnostic::error("`points` has no effect").help(help));
+        }
+        for name in swarm.without.iter().filter(|name| subject.template().names().all(|known| known != *name)) {
+            let help = suggest(name, "rules and episodes", subject.template().names());
+            report("without", Diagnostic::error(format!("unknown rule `{name}`")).help(help));
+        }
+        if swarm.upgrade.is_some() && swarm.application.is_some() {
+            let help = "for an application, write a [[fault]] with `reconfigure`";
+            report("upgrade", Diagnostic::error("`upgrade` has no effect").help(help));
         }
         let actions = swarm.actions.as_deref().unwrap_or_default();
         let lists = [

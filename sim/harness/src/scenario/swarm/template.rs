@@ -5,6 +5,7 @@
 
 use std::sync::LazyLock;
 
+use serde::Deserialize;
 use toml::{Table, Value};
 
 /// The key of the table with the values that apply only to programs.
@@ -57,9 +58,19 @@ pub(super) struct Episode {
     pub workload: Option<String>,
     /// The arguments of the main workloads.
     pub args: Table,
-    /// Whether the run has the usual actions.
-    pub has_actions: bool,
+    /// How operators act, if they do.
+    pub actions: Option<Actions>,
     pub faults: Vec<Rule>,
+}
+
+/// How operators act in a run.
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Actions {
+    /// They perform some of the actions, and faults are aimed at these.
+    Usual,
+    /// They perform all actions, and the run has only the faults of its episode.
+    Undisturbed,
 }
 
 /// The pattern for entries of `[[fault]]`.
@@ -75,6 +86,10 @@ pub(super) struct Rule {
     pub copies: Option<i64>,
     /// In an episode: the number of entries, whose durations grow with their numbers.
     pub steps: Option<i64>,
+    /// In an episode: whether there is an entry for each server in turn.
+    pub is_rolling: bool,
+    /// The server of one such entry.
+    pub server: Option<String>,
     /// Whether the drawn pace applies to its `every` and `for`.
     pub is_paced: bool,
     /// The placeholders that must have values, although `keys` does not use them.
@@ -90,6 +105,12 @@ impl Template {
 
     pub(super) fn of_applications() -> &'static Template {
         &APPLICATIONS
+    }
+
+    /// The names of the episodes and the rules that a scenario can leave out.
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        let rules = self.faults.iter().chain(&self.during_action).map(|rule| rule.name.as_str());
+        self.episodes.iter().map(|episode| episode.name.as_str()).chain(rules)
     }
 
     fn read_for_applications() -> Template {
@@ -197,7 +218,7 @@ impl Keys {
             needs: self.required("needs"),
             main: self.required("main"),
             workload: self.text("workload"),
-            has_actions: self.optional("actions", Value::as_bool).unwrap_or(false),
+            actions: self.optional("actions", |mode| mode.clone().try_into().ok()),
             args: self.table("args").table,
             faults: self.tables("fault").map(Keys::into_rule).collect(),
         };
@@ -212,6 +233,8 @@ impl Keys {
             after: self.text("after"),
             copies: self.optional("copies", Value::as_integer),
             steps: self.optional("steps", Value::as_integer),
+            is_rolling: self.optional("rolling", Value::as_bool).unwrap_or(false),
+            server: None,
             is_paced: self.optional("paced", Value::as_bool).unwrap_or(true),
             needs: self.table.remove("needs").unwrap_or(Value::Array(Vec::new())),
             keys: self.table,

@@ -179,7 +179,9 @@ pub(crate) fn report(task: &Task<'_>, seed: u64, failure: Failure) -> Report {
     let expect = task.scenario.plan(seed).map(|plan| plan.expect).unwrap_or_default();
     let mut report = Report::new(task.scenario.path(), task.scenario.system(), seed);
     // The counters of the run are lost with its process, so no condition can be checked.
-    if expect.known.iter().any(|known| known.names(&failure) && !known.has_conditions()) {
+    let mut unconditional = expect.known.iter().filter(|known| !known.has_conditions() && known.avoid.is_none());
+    if let Some(known) = unconditional.find(|known| known.names(&failure)) {
+        report.known_bugs.extend(known.described_bug().cloned());
         report.counters.insert(format!("{KNOWN}{}", failure.signature), 1);
         report.known.push(failure);
     } else if failure.matches_any(&expect.fails) {

@@ -36,6 +36,9 @@ pub(super) fn page(summary: &Summary) -> String {
         ["scenario", "runs", "pass", "fail", "unknown"],
         summary.scenarios.iter().map(scenario_cells),
     );
+    for row in &summary.scenarios {
+        page.scope(row);
+    }
     page.section("Crash states", "\n", summary.crash_states.iter().map(|states| listed(states.to_string())));
     page.caveats(summary);
     let unmatched = summary.scenarios.iter().flat_map(|row| {
@@ -71,6 +74,21 @@ pub(super) fn notice(verdict: SweepVerdict, why: &str) -> String {
 }
 
 impl Page {
+    /// What the verdict on a scenario covers.
+    fn scope(&mut self, row: &ScenarioRow) {
+        if row.tests_a_release() {
+            let mut cells = Vec::new();
+            for (runs, names) in checked::guarantees(row).into_iter().rev() {
+                cells.extend(names.iter().map(|name| [code(name), runs.to_string()]));
+            }
+            let title = format!("Guarantees of {} in {}", code(&checked::releases(row)), code(&row.path));
+            self.table(&title, ["guarantee", "runs that checked it"], cells.into_iter());
+            self.section("Faults that were off", "\n", row.scope.faults_off.iter().map(|name| listed(code(name))));
+        }
+        let bugs = checked::known_bugs(row).map(|line| listed(code(&line)));
+        self.section(&format!("Known bugs in {}", code(&row.path)), "\n", bugs);
+    }
+
     /// What has kept the sweep from testing all that it was asked to.
     fn harness_trouble(&mut self, summary: &Summary) {
         self.section("Not complete", "\n", summary.unfinished.iter().map(listed));

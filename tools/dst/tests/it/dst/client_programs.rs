@@ -79,12 +79,12 @@ fn a_watch_is_not_overdue_if_another_failure_ends_the_wait_for_it() {
     assert!(run.contains("program:sleep:exit-0") && !run.contains("watch:stalled"), "{run}");
 }
 
-fn with_dump(quirk: &str) -> String {
+pub(super) fn with_dump(quirk: &str) -> String {
     scenario(quirk, &format!("{REGISTER}custom = ['command']"))
         .replace(STORE, &format!("{STORE}dump.call = 'contents'\n"))
 }
 
-const RESTARTS: &str = "[[workload]]\nname = 'restart'\nargs.commands = 12\n\
+pub(super) const RESTARTS: &str = "[[workload]]\nname = 'restart'\nargs.commands = 12\n\
                         [[fault]]\nwhen.event = 'restart.dumped'\ntimes = 9\nfor = '1ms'\ndo.kill = 'server'\n";
 
 #[test]

@@ -12,6 +12,7 @@ mod explain;
 mod export;
 mod extends;
 mod faults;
+mod gate;
 mod identity;
 mod images;
 mod kept_runs;

@@ -51,6 +51,11 @@ pub(crate) enum Setting {
 pub(crate) fn read_settings<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Settings, D::Error> {
     let mut settings = Settings::new();
     for (name, value) in BTreeMap::<String, Value>::deserialize(deserializer)? {
+        // Loading the scenario has added the text of an included file to its path.
+        if let Some(text) = value.get("include").and_then(|include| include.get(1)?.as_str()) {
+            settings.insert(name, Template::new(&text.replace('{', "{{")));
+            continue;
+        }
         let entries = match value {
             Value::Table(table) => table.into_iter().map(|(key, value)| (format!("{name}.{key}"), value)).collect(),
             value => vec![(name, value)],

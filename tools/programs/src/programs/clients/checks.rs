@@ -11,7 +11,7 @@ use check::recording::{
     Cause, Completion, Function, Purpose, Recording, Request, durability, replies, restarts, service, versions, watches,
 };
 use seedbed::check::{Check, Findings, Finished, Verdict};
-use seedbed::system::{Excuse, ObligationKind, note_attempts, note_effects, note_excuse};
+use seedbed::system::{Excuse, ObligationKind, note_attempts, note_effects, note_excuse, note_inapplicable};
 
 use super::history::Printed;
 
@@ -40,13 +40,13 @@ macro_rules! checks {
 }
 
 checks! {
-    HistoryIsLinearizable = "linearizable", is_safety: true, |run| model(run, Checker::Linearizability);
-    TransactionsAreIsolated = "isolation", is_safety: true, |run| model(run, Checker::Isolation);
+    HistoryIsLinearizable = "linearizable", is_safety: true, |run| model(run, Self::NAME, Checker::Linearizability);
+    TransactionsAreIsolated = "isolation", is_safety: true, |run| model(run, Self::NAME, Checker::Isolation);
     /// The eventual models evaluate the final reads, so they cannot judge the beginning of a history.
-    HistoryFitsModel = "history", is_safety: false, |run| model(run, Checker::Other);
+    HistoryFitsModel = "history", is_safety: false, |run| model(run, Self::NAME, Checker::Other);
     RepliesAreIntact = "program", is_safety: true, |run| judge(run, replies::intact);
     RepliesAreUnderstood = "replies", is_safety: false, |run| judge(run, understood);
-    VersionsHold = "version", is_safety: true, |run| judge(run, versions::check);
+    VersionsHold = "version", is_safety: true, |run| judge(run, numbered);
     WatchesHold = "watch", is_safety: false, |run| judge(run, delivered);
     ReplicasAgree = "replicas", is_safety: false, |run| judge(run, compared);
     RestartsChangeNothing = "restart", is_safety: true, |run| judge(run, restarted);
@@ -61,10 +61,11 @@ fn judge<T: Into<Verdict>>(run: &Finished, check: impl FnOnce(&Recording) -> T) 
 }
 
 /// Checks the history against its model, if the scenario has selected this checker.
-fn model(run: &Finished, checker: Checker) -> Result<Verdict, String> {
+fn model(run: &Finished, name: &'static str, checker: Checker) -> Result<Verdict, String> {
     let operations = run.history.of::<Printed>();
     let options = record::with(|recording| Options { budget: run.budget, ..recording.options.clone() });
     let Some(model) = options.model.filter(|_| Checker::of(&options) == Some(checker)) else {
+        note_inapplicable(name);
         return Ok(Verdict::Pass);
     };
     if let Some(verdict) = run.without_a_success::<Printed>() {
@@ -89,6 +90,19 @@ fn count(kind: ObligationKind, name: &str, attempts: impl Iterator<Item = bool>)
         note_attempts(kind, name, 1);
         note_effects(kind, name, is_effective.into());
     }
+}
+
+/// Counts one run for a check that applies to it, but may have found nothing to examine.
+fn count_run<C: Check>(has_evidence: bool) {
+    count(ObligationKind::Check, C::NAME, [has_evidence].into_iter());
+}
+
+fn numbered(recording: &Recording) -> Findings {
+    let mut replies = recording.requests.iter().filter_map(Request::success);
+    if replies.all(|(_, reply)| reply.numbers.revision.or(reply.numbers.version).is_none()) {
+        note_inapplicable(VersionsHold::NAME);
+    }
+    versions::check(recording)
 }
 
 fn understood(recording: &Recording) -> Findings {
@@ -122,6 +136,7 @@ fn delivered(recording: &Recording) -> Findings {
             note_excuse(Excuse::EndedWatch);
         }
     }
+    count_run::<WatchesHold>(recording.subscriptions.iter().any(|it| it.confirmed.is_some()));
     watches::check(recording)
 }
 
@@ -134,16 +149,26 @@ fn compared(recording: &Recording) -> Findings {
             agreement => count(ObligationKind::Comparison, DUMP, [agreement == Agreement::Equal].into_iter()),
         }
     }
+    if recording.comparisons.is_empty() {
+        note_inapplicable(ReplicasAgree::NAME);
+    } else {
+        let mut last_rounds = recording.comparisons.iter().filter_map(|rounds| rounds.last());
+        count_run::<ReplicasAgree>(
+            last_rounds.any(|it| matches!(it.agreement(), Agreement::Equal | Agreement::Different)),
+        );
+    }
     replicas::check(recording)
 }
 
 fn restarted(recording: &Recording) -> Violations {
     let undisturbed = recording.restarts.iter().map(|restart| restarts::is_undisturbed(recording, restart));
+    count_run::<RestartsChangeNothing>(undisturbed.clone().any(|is_undisturbed| is_undisturbed));
     count(ObligationKind::Comparison, DUMP, undisturbed);
     restarts::check(recording)
 }
 
 fn served(recording: &Recording) -> Findings {
+    count_run::<ServersServe>(recording.recovery.is_some());
     recording.recovery.iter().flat_map(|it| &it.stuck_locks).for_each(|_| note_excuse(Excuse::StuckLock));
     let help = "if that is intended, list only the serving nodes in `connect.server`, or set `connect.leader_only`";
     with_help(service::check(recording), help)

@@ -20,7 +20,6 @@ use super::log::Log;
 use super::read_all::within_quiet;
 use crate::programs::base::record;
 use crate::programs::base::template::{CLIENT, Template, Values};
-use crate::programs::config::events;
 use crate::programs::config::params::Params;
 use crate::violations::report_violation;
 
@@ -73,7 +72,7 @@ pub(crate) async fn run(cx: Client<Params>, ClientArgs { args }: ClientArgs) {
             let help = "print all other output to standard error, or set `history.model = \"none\"`";
             report_violation("bad-history", format!("{expected}\n  in the line: {line}\n  {help}"));
         }
-        events::observe(&params.events, line);
+        params.observe(line);
     });
 
     match await_exit(&cx, &mut child, &session).await {

@@ -19,6 +19,9 @@ pub(crate) enum Entry {
         /// Whether it is created on a server's disk, where programs can change it and faults affect it.
         #[serde(default)]
         writable: bool,
+        /// The permissions of a writable file, such as `0o600`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        mode: Option<u32>,
     },
     Included {
         /// The path of a text file, relative to the scenario. Its text is supplied as it is, without placeholders.
@@ -28,6 +31,9 @@ pub(crate) enum Entry {
         /// Whether it is created on a server's disk, where programs can change it and faults affect it.
         #[serde(default)]
         writable: bool,
+        /// The permissions of a writable file, such as `0o600`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        mode: Option<u32>,
     },
     Host {
         /// The path of a file or a directory on the host.
@@ -42,7 +48,7 @@ pub(crate) enum Entry {
 /// What an [`Entry`] holds on one node.
 #[derive(Clone, Debug)]
 pub(crate) enum Contents {
-    File(Vec<u8>),
+    File { bytes: Vec<u8>, mode: Option<u32> },
     Host(String),
     Directory,
 }
@@ -57,12 +63,21 @@ impl Entry {
         }
     }
 
+    fn mode(&self) -> Option<u32> {
+        match *self {
+            Entry::Text { mode, .. } | Entry::Included { mode, .. } => mode,
+            _ => None,
+        }
+    }
+
     pub(crate) fn contents(&self, scope: Scope<'_>) -> Result<Contents, Diagnostic> {
         Ok(match self {
             Entry::ReadOnlyText(text) | Entry::Text { text, .. } => {
-                Contents::File(text.try_fill(scope, str::to_owned)?.into_bytes())
+                Contents::File { bytes: text.try_fill(scope, str::to_owned)?.into_bytes(), mode: self.mode() }
             }
-            Entry::Included { include: (_, text), .. } => Contents::File(text.clone().into_bytes()),
+            Entry::Included { include: (_, text), .. } => {
+                Contents::File { bytes: text.clone().into_bytes(), mode: self.mode() }
+            }
             Entry::Host { host, .. } => Contents::Host(host.clone()),
             Entry::Directory {} => Contents::Directory,
         })
@@ -76,6 +91,13 @@ impl Entry {
         if path == "/" && !self.is_writable() {
             let help = "to take the whole file system from a directory of the host, use `image`";
             return Err(Diagnostic::error("expected a path below `/` for a read-only entry, found `/`").help(help));
+        }
+        if let Some(mode @ 0o1000..) = self.mode() {
+            let error = Diagnostic::error(format!("expected a `mode` up to 0o777, found {mode:#o}"));
+            return Err(error.help("write it as an octal number, such as 0o600"));
+        }
+        if self.mode().is_some() && !self.is_writable() {
+            return Err(Diagnostic::error("`mode` needs a file on the disk").help("add `writable = true`"));
         }
         self.contents(scope).map(drop)
     }

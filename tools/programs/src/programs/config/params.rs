@@ -5,20 +5,21 @@ use std::collections::{BTreeMap, VecDeque};
 
 use schemars::JsonSchema;
 use seedbed::scenario::Diagnostic;
-use seedbed::system::{refuse, setup_time_left};
+use seedbed::system::{Release, note_release, refuse, setup_time_left};
 use seedbed::{NodeId, node, rand};
 use seedbed_linux::program::Program;
 use serde::{Deserialize, Serialize};
 
 use super::connect::Connect;
-use super::events::Event;
+use super::events::{self, Event, Pattern};
 use super::files::Contents;
 use super::folds::{Invariant, Selector};
 use super::history::CheckSettings;
 use super::operations::Operations;
 use super::request::Requests;
-use super::role::{Role, installed};
+use super::role::{Role, first_installed, installed};
 use crate::image::Image;
+use crate::programs::base::search;
 use crate::programs::base::template::{self, CLIENT, Node, Scope, Settings, Values};
 
 /// The version that a role's own keys describe.
@@ -31,7 +32,7 @@ pub(crate) struct Params {
     /// The roles of the nodes, by name. Workloads run on the role `client`, and all other roles are servers.
     pub(crate) roles: BTreeMap<String, Role>,
     /// User-defined placeholders, by name. Use a setting to draw a value that is part of a longer string, and a table
-    /// of settings to draw several values together.
+    /// of settings to draw several values together. `{ include = PATH }` is the text of a file, without placeholders.
     #[serde(default, deserialize_with = "template::read_settings", skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(with = "BTreeMap<String, template::Setting>")]
     pub(crate) settings: Settings,
@@ -39,6 +40,15 @@ pub(crate) struct Params {
     /// missing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) packages: Vec<String>,
+    /// An executable that shell lines start, as a list of candidates of which the first that exists is used. Each is a
+    /// name to look up in `PATH`, or a path that may contain `*`. All nodes see its installation, and have its
+    /// directory in their `PATH`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) installation: Vec<String>,
+    /// How the servers print their releases: for the name of each software, a regular expression whose first group is
+    /// the version. The summary of a sweep then names the release and its guarantees.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) releases: BTreeMap<String, Pattern>,
     /// Steps that run once, in order, after all servers are ready.
     #[serde(default, skip_serializing_if = "Requests::is_empty")]
     pub(crate) setup: Requests,
@@ -175,6 +185,16 @@ impl Params {
         settings.filled(self.scope(self.named(CLIENT)[0], &Values::new()))
     }
 
+    /// Reports the events and the release that a line of the running node's output shows.
+    pub(crate) fn observe(&self, line: &str) {
+        for (name, pattern) in &self.releases {
+            if let Some(version) = search::captures(&pattern.0, line).and_then(|groups| groups.get(1)) {
+                note_release(Release { name: name.clone(), version: version.as_str().to_owned() });
+            }
+        }
+        events::observe(&self.events, line);
+    }
+
     /// Describes what a server has printed last during the setup.
     pub(crate) fn last_output(&self, server: &Node) -> String {
         let starts = self.starts.borrow();
@@ -243,7 +263,7 @@ impl Params {
         }
         for (path, entry) in role.files.iter().filter(|(_, entry)| !role.writes(entry)) {
             program = match entry.contents(scope).expect("it is validated") {
-                Contents::File(bytes) => program.file(path, bytes),
+                Contents::File { bytes, .. } => program.file(path, bytes),
                 Contents::Host(original) if entry.is_writable() => program.bind(original, path),
                 Contents::Host(original) => program.mount(original, path),
                 Contents::Directory => program.volume(path),
@@ -255,6 +275,9 @@ impl Params {
                     program = program.volume_copy(at, other.id, there);
                 }
             }
+        }
+        if let Some(executable) = first_installed(&self.installation) {
+            program = program.install(executable.name());
         }
         let own_role_first = [role].into_iter().chain(self.roles.values());
         for executable in own_role_first.filter(|role| role.image.is_none()).filter_map(Role::executable) {

@@ -164,6 +164,11 @@ pub(crate) fn installed(command: &str) -> Executable {
     Executable::installed(command).named(command)
 }
 
+/// The executable for the key `installation`, if that is set.
+pub(crate) fn first_installed(candidates: &[String]) -> Option<Executable> {
+    (!candidates.is_empty()).then(|| Executable::first_installed(candidates))
+}
+
 /// The keys that say where an executable comes from.
 pub(crate) struct Source<'a> {
     pub command: Option<&'a str>,

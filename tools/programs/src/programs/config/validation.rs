@@ -21,6 +21,7 @@ impl Params {
         self.start_order()?;
         self.check_version()?;
         self.check_settings()?;
+        self.check_releases()?;
         self.check_history()?;
         self.check_events()?;
         self.check_folds()?;
@@ -60,6 +61,15 @@ impl Params {
         }
         let error = Diagnostic::error(format!("no role has the version `{}`", self.version));
         Err(error.key("version").help(suggest(&self.version, "versions", known())))
+    }
+
+    fn check_releases(&self) -> Result<(), Diagnostic> {
+        // The whole match counts as a group.
+        let Some((name, _)) = self.releases.iter().find(|(_, pattern)| pattern.0.captures_len() < 2) else {
+            return Ok(());
+        };
+        let error = Diagnostic::error("expected a group for the version, found none");
+        Err(error.key(format!("releases.{name}")).help(r"put it in parentheses, as in 'version (\S+)'"))
     }
 
     fn check_settings(&self) -> Result<(), Diagnostic> {

@@ -11,7 +11,6 @@ use serde_json::Value;
 
 use super::{Address, Link, Session, silence};
 use crate::programs::base::template::{CLIENT, Values};
-use crate::programs::config::events;
 use crate::programs::wire::process::Channel;
 use crate::programs::wire::program::{Call, Kind, Message};
 use crate::programs::wire::{Problem, Reply, readable};
@@ -65,7 +64,7 @@ impl Session<'_> {
             return Ok(channel);
         }
         let params = Rc::clone(self.params);
-        let observe = move |line: &str| events::observe(&params.events, line);
+        let observe = move |line: &str| params.observe(line);
         Ok(Channel::open(|| self.client_program(), self.params.roles[CLIENT].concurrent, observe))
     }
 

@@ -15,7 +15,6 @@ use seedbed::{Time, time};
 
 use crate::programs::base::template::{Node, Scope, Values};
 use crate::programs::config::connect::{Address, Connect};
-use crate::programs::config::events;
 use crate::programs::config::params::Params;
 use crate::programs::config::request::{Place, Request, Requests};
 use crate::programs::wire::http::Message;
@@ -422,7 +421,7 @@ impl<'a> Session<'a> {
     fn observe(&self, reply: &str) {
         note_reply(|| readable(reply.trim_end()));
         if !self.params.events.is_empty() && !self.is_health_check {
-            events::observe(&self.params.events, &readable(reply.trim_end()));
+            self.params.observe(&readable(reply.trim_end()));
         }
     }
 

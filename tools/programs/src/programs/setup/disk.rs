@@ -17,7 +17,12 @@ pub(super) async fn write(entries: &BTreeMap<String, Contents>) -> Result<(), St
         let parent = Path::new(path).parent().unwrap_or(Path::new("/"));
         fs::create_dir_all(parent).await.map_err(|error| cannot(&error))?;
         match contents {
-            Contents::File(bytes) => fs::write(path, bytes).await.map_err(|error| cannot(&error))?,
+            Contents::File { bytes, mode } => {
+                fs::write(path, bytes).await.map_err(|error| cannot(&error))?;
+                if let Some(mode) = *mode {
+                    fs::names::chmod(path, mode).await.map_err(|error| cannot(&error))?;
+                }
+            }
             Contents::Directory => fs::create_dir_all(path).await.map_err(|error| cannot(&error))?,
             Contents::Host(original) => {
                 // A program makes the copy, because a bundle includes the host files that programs have read.

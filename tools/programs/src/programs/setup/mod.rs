@@ -44,9 +44,9 @@ const MARGIN: Duration = Duration::from_millis(100);
 pub(super) const MORE_TIME: &str = "if the servers are just slow, raise `setup_timeout` in [run]";
 
 /// The time by which the setup must have finished. If a scenario lists the workload `ready` in another phase, it gets
-/// ten seconds, as the setup phase does by default.
+/// 30 seconds, as the setup phase does by default.
 pub(super) fn deadline() -> Instant {
-    time::now() + setup_time_left().unwrap_or(Duration::from_secs(10)).saturating_sub(MARGIN)
+    time::now() + setup_time_left().unwrap_or(Duration::from_secs(30)).saturating_sub(MARGIN)
 }
 
 /// The deadline for the steps that a server runs during the setup. A step's error is more informative than the timeout

@@ -27,6 +27,9 @@ const MAX_HARNESS_FAILURES: usize = 2;
 /// The number of lines shown for a run that has reached a limit: the cause, the place, and three lines of its profile.
 const LIMIT_LINES: usize = 5;
 
+/// The number of lines of an explanation that are shown for a release of a server, besides the last one.
+const EVIDENCE_LINES: usize = 8;
+
 /// The sections, of which some may be empty.
 pub(super) fn sections(summary: &Summary, width: usize, is_verbose: bool) -> Vec<String> {
     let limit = |limit| if is_verbose { usize::MAX } else { limit };
@@ -74,6 +77,7 @@ fn describe_bug(failure: &Failure, summary: &Summary, width: usize) -> String {
     let at = failure.at_ns.map_or(String::new(), |at_ns| format!(" at {}", Stamp(at_ns)));
     let place = format!("{}{scenario} seed {seed}{at}", if failure.count > 1 { "shortest: " } else { "" });
     // The reason for an unmet expectation and the message of a panic are at the end, so these texts get more room.
+    let tests_a_release = summary.scenarios.iter().any(|row| row.path == *scenario && row.tests_a_release());
     let explanation = match kind {
         _ if kind.counter().is_some() => paragraph(&failure.explanation, width),
         FailureKind::Limit(_) => {
@@ -87,6 +91,7 @@ fn describe_bug(failure: &Failure, summary: &Summary, width: usize) -> String {
             .take(2)
             .map(|line| paragraph(&text::one_line(3 * width, line.trim()), width))
             .collect(),
+        _ if tests_a_release => evidence(&failure.explanation, width),
         FailureKind::Panic { .. } => paragraph(&text::one_line(3 * width, &failure.explanation), width),
         _ => format!("    {}\n", text::one_line(width - 4, &failure.explanation)),
     };
@@ -99,6 +104,23 @@ fn describe_bug(failure: &Failure, summary: &Summary, width: usize) -> String {
     if let Some(bundle) = &failure.bundle {
         text += &format!("    bundle: {bundle}\n");
     }
+    text
+}
+
+/// The beginning of an explanation, and its last line, which may name a known bug. The lines between the first and the
+/// last are data, so they are cut and not wrapped.
+fn evidence(explanation: &str, width: usize) -> String {
+    let sentence = |line: &str| paragraph(&text::one_line(5 * width, line), width);
+    let mut lines = explanation.lines();
+    let mut text = sentence(lines.next().unwrap_or_default());
+    let last = lines.next_back();
+    for line in lines.by_ref().take(EVIDENCE_LINES - 1) {
+        text += &format!("    {}\n", text::one_line(width - 4, line));
+    }
+    if let omitted @ 1.. = lines.count() {
+        text += &format!("    [{} omitted]\n", count(omitted as u64, "line"));
+    }
+    text.extend(last.map(sentence));
     text
 }
 

@@ -6,6 +6,7 @@ mod attention;
 mod code_coverage;
 mod details;
 mod failures;
+mod scope;
 mod unexercised;
 
 use std::path::Path;
@@ -25,6 +26,12 @@ pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_
     sections.push(systems(summary, width));
     sections.extend(summary.crash_states.map(|states| format!("{states}\n")));
     sections.extend(messages(summary));
+    for row in &summary.scenarios {
+        if row.tests_a_release() {
+            sections.push(scope::guarantees(row, width));
+        }
+        sections.push(scope::known_bugs(row, width));
+    }
     sections.extend(summary.scenarios.iter().filter_map(|row| points(row, is_verbose)));
     if is_verbose {
         sections.extend(details::sections(summary, registry, width));

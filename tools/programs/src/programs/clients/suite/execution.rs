@@ -18,7 +18,6 @@ use super::suite;
 use crate::programs::base::PAUSE;
 use crate::programs::base::template::CLIENT;
 use crate::programs::clients::read_all::within_quiet;
-use crate::programs::config::events;
 use crate::programs::config::params::Params;
 use crate::programs::setup;
 
@@ -66,7 +65,7 @@ pub(super) async fn execute(params: &Rc<Params>, args: &[String], limit: Option<
     let (lines, shared) = (last_lines.clone(), params.clone());
     child.close_stdin();
     child.watch(move |line, _| {
-        events::observe(&shared.events, line);
+        shared.observe(line);
         let mut lines = lines.borrow_mut();
         lines.push_back(format!("\n    {line}"));
         if lines.len() > LAST_LINES {

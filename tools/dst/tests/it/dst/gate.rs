@@ -1,0 +1,172 @@
+//! A scenario as a gate for a server: releases, known bugs, the summary, upgrades, and the user's own files.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+use seedbed_tools::Exit;
+use serde_json::{Value, json};
+
+use super::client_programs::{RESTARTS, with_dump};
+use super::programs::{failure, on};
+use super::{assert_has, has_row};
+
+const RELEASES: &str = "releases.store = 'this is store (\\S+)'\nsettings.release = '2.4beta1'\n";
+
+/// A role that only prints a release.
+const BANNER: &str =
+    "[system.roles.banner]\ncommand = 'sh'\nargs = ['-c', 'echo this is store {release}; sleep 999']\n";
+
+fn store(quirk: &str) -> String {
+    format!("{RELEASES}{}{BANNER}", with_dump(quirk))
+}
+
+/// A store whose data changes in a restart, and a known failure with these further keys.
+fn with_known(keys: &str) -> String {
+    let entry = "signature = 'restart:differs'\ndescription = 'The log is read backwards'\nsource = 'BUG-7'";
+    format!("{}{RESTARTS}[[expect.known]]\n{entry}\n{keys}\n", store("recovers-in-reverse"))
+}
+
+/// A client that does nothing, and a server that must get through a shell line.
+fn job(line: &str) -> String {
+    format!(
+        "roles.client = {{ command = 'echo', history.model = 'none' }}\n\
+         [[workload]]\nname = 'program'\nphase = 'final'\n\
+         [system.roles.server]\ncommand = 'sh'\nargs = ['-c', '{line}']\nready = 'exit'\n"
+    )
+}
+
+fn log_of(scenario: &str) -> String {
+    on(scenario, "replay FILE 1 --kind log").expect(Exit::Passed).out
+}
+
+#[test]
+fn a_known_failure_is_limited_to_its_releases() {
+    on(&with_known("releases.store = ['<1', '>=2.4, <2.4.1']"), "replay FILE 1").expect(Exit::Passed);
+    let fixed = failure(&with_known("releases.store = ['<2.4']"));
+    assert_has(&fixed, &["the known one needs store <2.4, but this run has store 2.4beta1"]);
+    assert_has(&failure(&with_known("releases.fork = ['*']")), &["needs fork *"]);
+}
+
+#[test]
+fn all_values_of_a_field_must_match() {
+    let fields = "fields = { lines = '.', nodes = '^server-0$', explanation = 'has changed' }";
+    on(&with_known(fields), "replay FILE 1").expect(Exit::Passed);
+
+    let explanation = failure(&with_known("fields.keys = '.'"));
+    assert_has(&explanation, &["keys that match `.`, but this failure has none"]);
+    let one_line = explanation.lines().find_map(|line| line.strip_prefix("  - ")).unwrap();
+    let partial = with_known(&format!("fields.lines = '^{}$'", regex_lite::escape(one_line)));
+    assert_has(&failure(&partial), &["needs lines that match", "but this failure has `"]);
+}
+
+#[test]
+fn a_sweep_names_a_known_bug_with_its_source() {
+    let screen = on(&with_known(""), "sweep FILE --seeds 1..2").expect(Exit::Passed).out;
+    assert_has(&screen, &["1 run, first seed 1: The log is read backwards (BUG-7)"]);
+}
+
+#[test]
+fn a_bug_that_cannot_be_told_apart_fails_with_its_evidence_and_its_setting() {
+    let screen = on(&with_known("avoid = 'kills=false'"), "sweep FILE --seeds 1..2").expect(Exit::BugFound).out;
+    assert_has(&screen, &["+ \"c1: ", "this may be a known bug", "(BUG-7)", "kills=false"]);
+}
+
+#[test]
+fn a_wrong_key_of_an_entry_is_named() {
+    for (keys, error) in [
+        ("fields.line = '.'", "`line`"),
+        ("fields.lines = '('", "expected a regular expression"),
+        ("releases.store = ['before 2']", "before 2"),
+        ("releases.store = []", "expected a range of releases"),
+        ("avoid = 'it'\nrate = 0.1", "no effect with `avoid`"),
+        ("[swarm]\nwithout = ['outtage']", "outage"),
+    ] {
+        let ended = on(&with_known(keys), "check FILE").expect(Exit::BadInput);
+        assert_has(&(ended.out + &ended.err), &[error]);
+    }
+}
+
+#[test]
+fn the_summary_counts_only_the_runs_that_checked_a_guarantee() {
+    let swarm = "[swarm]\ntimeout = '50ms'\ncrashes = false\nwithout = ['restart']\n";
+    let screen = on(&(store("") + swarm), "sweep FILE --seeds 3").expect(Exit::Passed).out;
+    for row in ["store 2.4beta1 in", "3 linearizable;", "0 restart", "faults off: crashes, disk_errors"] {
+        assert!(has_row(&screen, row), "expected `{row}` in:\n{screen}");
+    }
+    assert!(!screen.contains("isolation"), "{screen}");
+}
+
+/// The summary of a swarm in which the nodes are neither stopped nor cut off, unless these keys ask for it.
+fn calm_swarm(scenario: &str, keys: &str) -> Value {
+    let swarm = "[swarm]\ntimeout = '30ms'\ncrashes = false\nkills = false\npartitions = false\nbad_links = false\n";
+    on(&format!("{scenario}{swarm}{keys}"), "sweep FILE --seeds 12 --json").expect(Exit::Passed).last()
+}
+
+#[test]
+fn an_upgrade_reaches_each_server_unless_it_is_left_out() {
+    let upgrade = "upgrade.settings.release = '3.0'\n";
+    let summary = calm_swarm(&store(""), upgrade);
+    assert_eq!(summary["scenarios"][0]["releases"][1], json!({ "name": "store", "version": "3.0" }));
+    let counters = &summary["counters"];
+    assert_eq!(counters["reconfigure"], 2 * counters["rule.swarm-upgrade-1"].as_u64().unwrap(), "{counters}");
+
+    let summary = calm_swarm(&store(""), &format!("{upgrade}without = ['upgrade']"));
+    assert_eq!(summary["counters"]["reconfigure"], Value::Null);
+}
+
+#[test]
+fn busy_maintenance_has_actions_and_stops_no_server() {
+    let scenario = format!("actions.tidy.call = 'command'\n{}[swarm]\ntimeout = '50ms'\nactions = ['tidy']", store(""));
+    let mut runs = (0..40).map(|seed| on(&scenario, &format!("replay FILE {seed} --json")).last()["counters"].take());
+    let counters = runs.find(|counters| counters["rule.swarm-short-disk-stalls"].is_u64()).unwrap();
+    assert!(counters["action"].is_u64() && counters["kill"].is_null() && counters["crash"].is_null(), "{counters}");
+}
+
+#[test]
+fn a_brief_final_workload_does_less_and_still_finds_a_lost_write() {
+    let workload = |brief| format!("[[workload]]\nname = 'read-all'\nphase = 'final'\nargs.brief = {brief}\n");
+    let operations = |brief| {
+        let run = on(&(store("") + &workload(brief)), "replay FILE 1 --json").expect(Exit::Passed).last();
+        run["counters"]["ops_ok"].as_u64().unwrap()
+    };
+    assert!(operations(true) < operations(false));
+
+    let wipe = "[[fault]]\nat = '299ms'\ndo.wipe = 'server'\n";
+    assert_has(&failure(&(store("") + &workload(true) + wipe)), &["linearizable"]);
+}
+
+#[test]
+fn a_setting_can_include_a_file_with_braces() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, "users {name} {{}}\n").unwrap();
+    let setting = format!("settings.config.include = '{}'\n", file.path().display());
+    let scenario = setting + &job("cat /my.conf") + "files.'/my.conf' = '{name}: {config}'";
+    assert_has(&log_of(&scenario), &["server-0: users {name} {{}}"]);
+}
+
+#[test]
+fn a_writable_file_has_its_mode() {
+    let with = |keys: &str| job("ls -l /cookie; cat /cookie") + &format!("files.'/cookie' = {{ text = 'x', {keys} }}");
+    assert_has(&log_of(&with("writable = true, mode = 0o400")), &["-r-------- "]);
+    for (keys, help) in [("mode = 0o400", "writable = true"), ("writable = true, mode = 600", "octal")] {
+        assert_has(&on(&with(keys), "replay FILE 1").expect(Exit::BadInput).err, &[help]);
+    }
+}
+
+#[test]
+fn the_newest_installation_is_found_and_a_link_to_its_script_keeps_its_name() {
+    let directory = tempfile::tempdir().unwrap();
+    for release in [9, 10] {
+        let bin = directory.path().join(format!("{release}/bin"));
+        fs::create_dir_all(&bin).unwrap();
+        fs::write(bin.join("wrapper"), format!("#!/bin/sh\necho release {release} as ${{0##*/}}\n")).unwrap();
+        fs::set_permissions(bin.join("wrapper"), fs::Permissions::from_mode(0o755)).unwrap();
+        std::os::unix::fs::symlink("wrapper", bin.join("broker")).unwrap();
+    }
+    let prefix = directory.path().display();
+
+    let installation = format!("installation = ['no-such-broker', '{prefix}/*/bin/broker']\n");
+    assert_has(&log_of(&(installation + &job("broker"))), &["release 10 as broker"]);
+    let direct = job("").replace("'sh'", &format!("'{prefix}/9/bin/broker'"));
+    assert_has(&log_of(&direct), &["release 9 as broker"]);
+}
