@@ -80,23 +80,28 @@ impl Segment {
         self.range.len() <= MAX_EXCHANGED
     }
 
-    /// Whether the two segments are small and differ only in their bytes, so that [`Segment::exchange_with`] applies.
+    /// Whether [`Segment::exchange_with`] applies: the two segments show the same shared memory, or they are small and
+    /// differ only in their bytes.
     ///
     /// Private mappings of a file that can change are excluded. A page that was never written still shows later changes
     /// of the file, and exchanging its bytes would end that.
     pub(super) fn can_exchange_with(&self, other: &Segment) -> bool {
-        self.is_small()
-            && (&self.range, &self.area) == (&other.range, &other.area)
-            && self.takes_private_stores()
-            && other.takes_private_stores()
-            && !matches!(self.area.backing, Backing::File { can_change: true, .. })
+        if self.range != other.range || self.area != other.area {
+            return false;
+        }
+        match self.area.backing {
+            Backing::File { in_memory: Some(_), .. } => self.area.is_shared,
+            _ => self.is_small() && self.takes_private_stores() && other.takes_private_stores(),
+        }
     }
 
     /// Parks this segment and brings another one into the window by exchanging their bytes, without a system call.
     pub(super) fn exchange_with(&self, parked: &Segment) {
         self.transition(State::InWindow, State::Parked);
         parked.transition(State::Parked, State::InWindow);
-        pages::exchange(self.range.clone(), parked.parked_range().start);
+        if !self.area.is_shared {
+            pages::exchange(self.range.clone(), parked.parked_range().start);
+        }
         self.parked_at.swap(&parked.parked_at);
     }
 

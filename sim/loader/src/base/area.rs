@@ -1,5 +1,6 @@
 //! The properties of mapped pages.
 
+use std::os::fd::RawFd;
 use std::rc::Rc;
 
 /// Pages with the same properties: a line of proc_pid_maps(5).
@@ -37,8 +38,8 @@ pub enum Backing {
         name: Rc<str>,
         /// The address that the first byte of the file would have. It may have wrapped around.
         origin: usize,
-        /// Whether its contents can change, as those of a file in memory can. The host's files never change.
-        can_change: bool,
+        /// The descriptor that identifies a file in memory, whose contents can change. The host's files never change.
+        in_memory: Option<RawFd>,
     },
 }
 

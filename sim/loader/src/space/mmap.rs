@@ -27,7 +27,7 @@ pub enum Source<'a> {
     /// A file of the host, which stores never change.
     Host(&'a Arc<MappedFile>, u64),
     /// A [file in memory](crate::mutable_memory_file), and its name in the list of
-    /// [areas](AddressSpace::areas).
+    /// [areas](AddressSpace::areas). It must stay open for as long as it is mapped.
     Memory(&'a File, u64, &'a str),
 }
 
@@ -72,7 +72,7 @@ impl AddressSpace {
         let of_file = |name: &str, offset: u64| Backing::File {
             name: name.into(),
             origin: range.start.wrapping_sub(offset as usize),
-            can_change: matches!(source, Source::Memory(..)),
+            in_memory: if let Source::Memory(file, ..) = source { Some(file.as_raw_fd()) } else { None },
         };
         let reopened;
         let (kind, descriptor, offset, backing) = match source {
