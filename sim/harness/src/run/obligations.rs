@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use seedbed_core::api::history::Entry;
-use seedbed_core::base::{NodeId, Phase};
+use seedbed_core::base::{FailureKind, NodeId, Phase};
 use seedbed_core::fault::Fault;
 use seedbed_core::observation::assertion::PREFIX;
 use seedbed_core::world;
@@ -95,9 +95,14 @@ impl Judged<'_> {
             all.extend(run.plan.workloads.iter().map(|workload| ended.of_workload(workload)));
         }
         let has_passed = self.failures.is_empty() && self.declared.is_none() && self.vacuous.is_none();
-        let checked = Attempts { made: 1, effective: u64::from(has_passed) };
-        let check =
-            |name: &String| Obligation { is_optional: true, ..Obligation::new(ObligationKind::Check, name, checked) };
+        let check = |name: &String| {
+            let has_found = self
+                .failures
+                .iter()
+                .any(|it| matches!(&it.kind, FailureKind::Violation { oracle, .. } if oracle == name));
+            let checked = Attempts { made: 1, effective: u64::from(has_passed || has_found) };
+            Obligation { is_optional: true, ..Obligation::new(ObligationKind::Check, name, checked) }
+        };
         let is_counted = |name: &&String| all.iter().any(|it| it.kind == ObligationKind::Check && it.name == **name);
         let checks = Vec::from_iter(run.description.checks.iter().filter(|name| !is_counted(name)).map(check));
         all.extend(checks.into_iter().filter(|check| !inapplicable.contains(&check.name.as_str())));

@@ -42,6 +42,12 @@ pub(super) fn overlay(base: &mut Table, own: Table, parent: &str) {
                 (Value::Array(inherited), Value::Array(own)) if parent.is_empty() && !own.is_empty() => {
                     *own = overlay_entries(inherited, mem::take(own), name);
                 }
+                // A user's own entry must not bring back the failures that a preset knows.
+                (Value::Array(inherited), Value::Array(own))
+                    if parent == "expect" && name == "known" && !own.is_empty() =>
+                {
+                    own.extend(inherited)
+                }
                 (inherited, own) if !is_whole => overlay_value(inherited, own, name),
                 _ => {}
             }

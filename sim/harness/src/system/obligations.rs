@@ -39,7 +39,8 @@ pub enum ObligationKind {
     Comparison,
     /// A client that is a program.
     ClientProgram,
-    /// A check or an invariant. Unless its evaluations are counted, it takes effect in each run that passes.
+    /// A check or an invariant. Unless its evaluations are counted, it takes effect in each run that passes, and in
+    /// each in which it finds a violation.
     Check,
 }
 

@@ -71,3 +71,13 @@ fn a_bundle_has_the_base_and_the_included_files() {
         assert_has(&String::from_utf8_lossy(&replayed.stdout), &[failure["signature"].as_str().unwrap()]);
     }
 }
+
+#[test]
+fn known_failures_are_added_to_those_of_the_base() {
+    let directory = tempfile::tempdir().unwrap();
+    let base = format!("{PLAIN}[expect]\nrun.ops_ok.max = 0\nknown = ['*ops_ok']\n");
+    for (known, exit) in [("['linearizable']", Exit::Passed), ("[]", Exit::BugFound)] {
+        let (_, own) = write(directory.path(), &base, &format!("expect.known = {known}"));
+        dst(&format!("replay {own} 1")).expect(exit);
+    }
+}
