@@ -157,13 +157,17 @@ impl<'a> Ended<'a> {
 
 /// Says which known bug a failure may be although it is not excused, or else why it is not one with its signature.
 fn resemblance(entries: &[Known], failure: &Failure, run: &Circumstances<'_>) -> Option<String> {
-    let suspect = entries.iter().find(|known| known.matches(failure, run));
+    // The pattern `*` stands for any wrong result, but a crash or a hang is another matter.
+    let is_wrong_result = matches!(failure.kind, FailureKind::Violation { .. } | FailureKind::Assertion { .. });
+    let mut candidates = entries.iter().filter(|known| is_wrong_result || known.signature != "*");
+    let suspect = candidates.find(|known| known.matches(failure, run));
     if let Some(Known { bug, avoid: Some(setting), .. }) = suspect {
         return Some(format!(
             "this may be a known bug, which cannot be told from a new one: {bug}; to leave out its cause, set {setting}"
         ));
     }
-    let lack = entries.iter().find(|known| known.names(failure))?.unmet_condition(failure, run)?;
+    let similar = entries.iter().find(|known| known.avoid.is_none() && known.names(failure))?;
+    let lack = similar.unmet_condition(failure, run)?;
     Some(format!("this may be a new bug: the known one needs {lack}"))
 }
 

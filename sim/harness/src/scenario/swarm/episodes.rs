@@ -15,23 +15,33 @@ impl Generator<'_> {
     /// Draws the episode of the run, if it has one, and makes the main phase long enough for it.
     pub(super) fn choose_episode(&mut self, subject: &Subject<'_>) -> Option<&'static Episode> {
         // A run with all entries is there for its other faults.
-        if self.choices.enables_all_entries() || self.tree.contains_key("crash_states") {
+        if self.choices.enables_all_entries() {
             return None;
         }
-        let given_main: Option<Time> = self.read::<Table>("run")?.remove("main").and_then(|main| main.try_into().ok());
+
         for episode in subject.template().episodes.iter().filter(|it| !subject.swarm.without.contains(&it.name)) {
             let name = format!("{PREFIX}{}", episode.name);
-            let main = subject.scaled(episode.main.clone());
-            let fits = given_main.is_none_or(|given| main.clone().try_into().is_ok_and(|needed: Time| given >= needed));
+            let fits = self.has_room_for(subject, episode);
             let applies = fits && episode.workload.iter().all(|it| subject.description.workloads.contains(it));
             if applies && self.is_enabled(&name, episode.chance) && self.has_values(subject, &name, &episode.needs) {
-                if given_main.is_none() {
-                    self.set("run", "main", main);
+                if self.given_main().is_none() {
+                    self.set("run", "main", subject.scaled(episode.main.clone()));
                 }
                 return Some(episode);
             }
         }
         None
+    }
+
+    /// The length of the main phase, if the scenario sets it.
+    fn given_main(&self) -> Option<Time> {
+        self.read::<Table>("run")?.remove("main")?.try_into().ok()
+    }
+
+    /// Whether the scenario's own keys allow an episode.
+    pub(super) fn has_room_for(&self, subject: &Subject<'_>, episode: &Episode) -> bool {
+        let needed = || subject.scaled(episode.main.clone()).try_into::<Time>().expect("a duration");
+        !self.tree.contains_key("crash_states") && self.given_main().is_none_or(|given| given >= needed())
     }
 
     /// Gives the main phase the workload of an episode, in place of any other. It may take all servers down together.

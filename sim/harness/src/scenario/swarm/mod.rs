@@ -172,8 +172,9 @@ impl<'a> Generator<'a> {
             let help = suggest(name, "rules and episodes", subject.template().names());
             report("without", Diagnostic::error(format!("unknown rule `{name}`")).help(help));
         }
-        if swarm.upgrade.is_some() && swarm.application.is_some() {
-            let help = "for an application, write a [[fault]] with `reconfigure`";
+        let mut upgrades = subject.template().episodes.iter().filter(|episode| episode.name == "upgrade");
+        if swarm.upgrade.is_some() && !upgrades.any(|episode| self.has_room_for(subject, episode)) {
+            let help = "it needs a `main` of ten times `timeout`, and neither `application` nor [crash_states]";
             report("upgrade", Diagnostic::error("`upgrade` has no effect").help(help));
         }
         let actions = swarm.actions.as_deref().unwrap_or_default();

@@ -217,6 +217,7 @@ fn form_names(form: &Value) -> Vec<String> {
 fn collection(kind: &str, element: &Value) -> String {
     match &type_names(element)[..] {
         [name] if name.starts_with('[') => format!("{kind} of {}", name.replacen(']', "s]", 1)),
+        [name] if name.contains(" of ") => format!("{kind} of {}", name.replacen(" of ", "s of ", 1)),
         [name] => format!("{kind} of {name}s"),
         _ => kind.to_owned(),
     }

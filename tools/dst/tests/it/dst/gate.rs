@@ -17,7 +17,8 @@ const BANNER: &str =
     "[system.roles.banner]\ncommand = 'sh'\nargs = ['-c', 'echo this is store {release}; sleep 999']\n";
 
 fn store(quirk: &str) -> String {
-    format!("{RELEASES}{}{BANNER}", with_dump(quirk))
+    // A short `timeout` of a swarm also shortens the time for the last requests.
+    format!("{RELEASES}{}connect.timeout = '100ms'\n{BANNER}", with_dump(quirk))
 }
 
 /// A store whose data changes in a restart, and a known failure with these further keys.
@@ -80,6 +81,7 @@ fn a_wrong_key_of_an_entry_is_named() {
         ("releases.store = []", "expected a range of releases"),
         ("avoid = 'it'\nrate = 0.1", "no effect with `avoid`"),
         ("[swarm]\nwithout = ['outtage']", "outage"),
+        ("[swarm]\nupgrade.settings.release = '3.0'", "`upgrade` has no effect"),
     ] {
         let ended = on(&with_known(keys), "check FILE").expect(Exit::BadInput);
         assert_has(&(ended.out + &ended.err), &[error]);
@@ -90,7 +92,7 @@ fn a_wrong_key_of_an_entry_is_named() {
 fn the_summary_counts_only_the_runs_that_checked_a_guarantee() {
     let swarm = "[swarm]\ntimeout = '50ms'\ncrashes = false\nwithout = ['restart']\n";
     let screen = on(&(store("") + swarm), "sweep FILE --seeds 3").expect(Exit::Passed).out;
-    for row in ["store 2.4beta1 in", "3 linearizable;", "0 restart", "faults off: crashes, disk_errors"] {
+    for row in ["store 2.4beta1 in", "3 linearizable;", "0 restart", "faults off: clock_offset, corruption, crashes,"] {
         assert!(has_row(&screen, row), "expected `{row}` in:\n{screen}");
     }
     assert!(!screen.contains("isolation"), "{screen}");
@@ -98,8 +100,10 @@ fn the_summary_counts_only_the_runs_that_checked_a_guarantee() {
 
 /// The summary of a swarm in which the nodes are neither stopped nor cut off, unless these keys ask for it.
 fn calm_swarm(scenario: &str, keys: &str) -> Value {
-    let swarm = "[swarm]\ntimeout = '30ms'\ncrashes = false\nkills = false\npartitions = false\nbad_links = false\n";
-    on(&format!("{scenario}{swarm}{keys}"), "sweep FILE --seeds 12 --json").expect(Exit::Passed).last()
+    let swarm = "[swarm]\ntimeout = '25ms'\ncrashes = false\nkills = false\npartitions = false\nbad_links = false\n";
+    // The pauses between bursts would outlast such a short run.
+    let workload = "[[workload]]\nname = 'mixed'\nargs.burst = 0\n";
+    on(&format!("{scenario}{workload}{swarm}{keys}"), "sweep FILE --seeds 12 --json").expect(Exit::Passed).last()
 }
 
 #[test]

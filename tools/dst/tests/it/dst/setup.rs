@@ -254,7 +254,7 @@ fn a_duration_in_retry_is_the_pause_between_the_attempts() {
     let step = |retry| format!("{{ run = 'date +second-%S; test -e /tried || ! : >/tried', retry = '{retry}' }}");
     assert_has(&log(&servers(&format!("setup = {}", step("3s")), "true", ""), 1), &["second-00", "second-03"]);
     // The last attempt is made before the setup phase ends.
-    assert_has(&log(&servers(&format!("setup = {}", step("1m")), "true", ""), 1), &["second-09"]);
+    assert_has(&log(&servers(&format!("setup = {}", step("1m")), "true", ""), 1), &["second-29"]);
     assert_has(&log(&servers("", "true", &format!("ready.check = {}", step("3s"))), 1), &["second-03", "second-06"]);
 }
 

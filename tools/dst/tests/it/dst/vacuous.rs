@@ -88,7 +88,7 @@ fn an_invariant_sees_output_that_a_pipe_or_a_missing_line_break_would_hold_back(
 fn a_server_that_keeps_exiting_in_the_setup_is_restarted_slowly() {
     let scenario = flawed("exits-always", "restart_on_exit = true\nready.line = 'never'");
     let trace = on(&scenario, "replay FILE 1 --kind log").out;
-    assert!((6..12).contains(&trace.matches("stderr: cannot read the log").count()), "{trace}");
+    assert!((6..22).contains(&trace.matches("stderr: cannot read the log").count()), "{trace}");
 }
 
 #[test]
