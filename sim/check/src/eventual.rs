@@ -140,6 +140,32 @@ pub(crate) fn check_counter(
     findings
 }
 
+/// Returns an upper bound on the number of successful additions that the last read of a counter may lack, because
+/// additions with an unknown outcome make up for them. A count does not show which additions it includes.
+pub fn hidden_losses(all: &[Operation<CounterOp, CounterRet>]) -> usize {
+    let Some((began, at, found)) = counter_reads(all).max() else { return 0 };
+    let additions = || counter_additions(all).filter(|(invoked, ..)| *invoked < at);
+    let certain: i128 = additions().filter(|(_, done, _)| *done < began).map(|(.., by)| by).sum();
+    let mut losses = 0;
+    for sign in [1, -1] {
+        let amounts = |is_wanted: &dyn Fn(u64) -> bool| {
+            let wanted = additions().filter(|(_, done, by)| by.signum() == sign && is_wanted(*done));
+            Vec::from_iter(wanted.map(|(.., by)| by.abs()))
+        };
+        let open: i128 = amounts(&|done| done >= began).iter().sum();
+        let unknown: i128 = amounts(&|done| done == NEVER).iter().sum();
+        // The part of the unknown amounts that is not needed to explain the read.
+        let mut spare = unknown.min(open - sign * (found - certain));
+        let mut successful = amounts(&|done| done < began);
+        sort::ascending(&mut successful);
+        for amount in successful {
+            spare -= amount;
+            losses += usize::from(spare >= 0);
+        }
+    }
+    losses
+}
+
 /// The completed reads: invocation, completion and result.
 pub(crate) fn set_reads(all: &[Operation<SetOp, SetRet>]) -> impl Iterator<Item = (u64, u64, &BTreeSet<i64>)> {
     completed(all).filter_map(|(one, at, ret)| match ret {

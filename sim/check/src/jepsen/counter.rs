@@ -32,6 +32,7 @@ impl<'h> Object<'_, 'h> {
 
     /// With many unknown additions a search cannot try all subsets, but most violations are outside the bounds.
     pub(super) fn linearizable_counter(&self, all: &Operations) -> Finding {
+        self.hidden.borrow_mut().losses += eventual::hidden_losses(all);
         match self.search_after::<Counter>(all, self.outside_bounds(all)) {
             Finding::Unknown(why) => Finding::Unknown(why + ", or check only the level `bounds`"),
             finding => finding,
@@ -45,6 +46,7 @@ impl<'h> Object<'_, 'h> {
         if reads(&all).next().is_none() {
             return Ok(Finding::Vacuous("the counter was never read, so nothing was checked".to_owned()));
         }
+        self.hidden.borrow_mut().losses += eventual::hidden_losses(&all);
         let mut violations = self.outside_bounds(&all);
         // A read that is outside of its bounds is often no sum either, which is the same kind of violation.
         let impossible = eventual::check_counter(&all, &[], self.options.budget, &|at| self.moment(at)).violations;
@@ -55,6 +57,7 @@ impl<'h> Object<'_, 'h> {
     /// Each final read is the sum of the additions before it, and of some that are concurrent or unknown.
     pub(super) fn eventual_counter(&self) -> Result<Finding, BadEvent> {
         let (all, finals) = (self.counter()?, self.final_reads());
+        self.hidden.borrow_mut().losses += eventual::hidden_losses(&all);
         let mut findings = eventual::check_counter(&all, &finals, self.options.budget, &|at| self.moment(at));
         if finals.is_empty() {
             findings.undecided = Some(NO_FINAL_READ.to_owned());

@@ -1,5 +1,6 @@
 //! From a history and options to a verdict.
 
+use std::cell::RefCell;
 use std::fmt::{self, Display};
 
 use serde::Serialize;
@@ -8,7 +9,7 @@ use super::history::{BadEvent, Call};
 use super::legend::Legend;
 use super::objects::{Finding, Object};
 use super::transactions::{Wanted, transactions};
-use super::{Counts, Error, History, Model, Options, Value, bank, independent, recording, unused};
+use super::{Counts, Error, Hidden, History, Model, Options, Value, bank, independent, recording, unused};
 use crate::lines::NO_MODEL;
 use crate::transactions::{Isolation, Level, Order, check_with};
 use crate::violation::Printer;
@@ -47,6 +48,9 @@ pub struct Judgement {
     pub anomalies: Vec<Anomaly>,
     /// The isolation levels that are proven to hold.
     pub holds: Vec<String>,
+    /// If the operations fit their model, what their unknown outcomes could hide. The notes say so too.
+    #[serde(skip_serializing_if = "Hidden::is_empty")]
+    pub hidden: Hidden,
     /// The first violation as data, for diagrams. Its times are positions in the file, which [`History::place`]
     /// converts to line numbers.
     #[serde(skip)]
@@ -103,11 +107,13 @@ impl Display for Judgement {
     }
 }
 
-fn counted(count: usize, one: &str) -> String {
+pub(super) fn counted(count: usize, one: &str) -> String {
     format!("{count} {one}{}", if count == 1 { "" } else { "s" })
 }
 
 const NOTHING_SUCCEEDED: &str = "no operation succeeded, so nothing was checked";
+
+const NO_ACKS: &str = "this level is for queues with acknowledgements, but the history has no `ack`";
 
 /// Whether an exported operation says that it fits no model.
 fn has_no_model(call: &Call<'_>) -> bool {
@@ -206,7 +212,8 @@ fn refuse_what_does_not_apply(model: Model, options: &Options) -> Result<(), Err
     }
     let levels: &[&str] = match model {
         Counter => &["linearizable", "bounds", "eventual"],
-        Set | Queue => &["linearizable", "eventual"],
+        Set => &["linearizable", "eventual"],
+        Queue => &["linearizable", "strict", "ordered", "eventual"],
         Bank | Kafka => &[],
         _ => &["linearizable"],
     };
@@ -245,15 +252,21 @@ impl<'h> Judge<'h> {
     fn objects(&self, calls: &[Call<'h>], judgement: &mut Judgement) -> Result<(), BadEvent> {
         let Judge { ref legend, model, options } = *self;
         let [is_eventual, is_bounded] = ["eventual", "bounds"].map(|level| options.level.as_deref() == Some(level));
+        let is_ordered = matches!(options.level.as_deref(), Some("ordered" | "strict"));
+        let has_acks = calls.iter().any(|call| call.f() == "ack");
+        let has_deliveries = calls.iter().any(|call| call.f() == "dequeue" && !call.output.is_nil());
+        let hidden = RefCell::default();
         let mut unknown = None;
         for (key, calls) in self.split(calls, judgement)? {
-            let object = Object { calls: &calls, legend, options };
+            let object = Object { calls: &calls, legend, options, hidden: &hidden };
             let finding = match model {
                 Model::Bank => object.bank()?,
                 Model::Kafka => object.kafka()?,
                 Model::Set if is_eventual => object.eventual_set()?,
                 Model::Counter if is_eventual => object.eventual_counter()?,
                 Model::Counter if is_bounded => object.bounded_counter()?,
+                Model::Queue if is_ordered && has_deliveries && !has_acks => Finding::Unknown(NO_ACKS.to_owned()),
+                Model::Queue if is_ordered || is_eventual && has_acks => object.broker()?,
                 Model::Queue if is_eventual => object.eventual_queue()?,
                 _ => object.linearizability(model)?,
             };
@@ -290,10 +303,15 @@ impl<'h> Judge<'h> {
             None if model == Model::Kafka => {
                 (Validity::Pass, "each log has one order, and lacks no message".to_owned())
             }
+            None if is_ordered => (Validity::Pass, "no message is lost, unexpected or out of order".to_owned()),
             None if is_bounded => (Validity::Pass, "every read is within its bounds".to_owned()),
             None if is_eventual => (Validity::Pass, "the final state has no lost or unexpected values".to_owned()),
             None => (Validity::Pass, "linearizable".to_owned()),
         };
+        if judgement.verdict == Validity::Pass {
+            judgement.hidden = hidden.into_inner();
+            judgement.notes.extend(judgement.hidden.notes());
+        }
         Ok(())
     }
 

@@ -38,15 +38,18 @@
 //! | `value`, `syntax` | EDN and JSON |
 //! | `history`, `independent` | pairing events into operations, on one object or on one object for each key |
 //! | `legend` | mapping values to integers for the checkers, and back to values in explanations |
-//! | `objects`, `multi_register`, `set`, `counter`, `queue`, `bank`, `kafka`, `transactions` | the events and the check of each model |
+//! | `objects`, `multi_register`, `set`, `counter`, `queue`, `broker`, `bank`, `kafka`, `transactions` | the events and the check of each model |
 //! | `recording` | versions, watches and dumps |
 //! | `options`, `judge` | choosing a check, and the verdict |
+//! | `hidden` | what the unknown outcomes of a pass could hide |
 //! | `unused` | notes about the fields that a check ignores |
 //! | `recorder` | a history that grows while its clients run |
 //! | `write` | exporting a simulated run |
 
 mod bank;
+mod broker;
 mod counter;
+mod hidden;
 mod history;
 mod independent;
 mod judge;
@@ -67,6 +70,7 @@ mod unused;
 mod value;
 mod write;
 
+pub use hidden::Hidden;
 pub use history::{Counts, History};
 pub use judge::{Anomaly, Judgement, Validity};
 pub use options::{Error, Model, Options};

@@ -1,12 +1,16 @@
 //! Linearizability of one object: the events of each model.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
 use super::history::{BadEvent, Call, INITIAL_PROCESS, operations};
 use super::legend::Legend;
-use super::{Model, Options, Value};
+use super::{Hidden, Model, Options, Value};
+use crate::history::completed;
 use crate::linearizable::{self, Linearizability};
 use crate::models::*;
 use crate::violation::Printer;
-use crate::{Details, Findings, Operation, Violation, Violations, ordered};
+use crate::{Details, Findings, Operation, Outcome, Violation, Violations, ordered};
 
 /// The steps of a search that only explains a known violation.
 const EXPLANATION: u64 = 200_000;
@@ -44,6 +48,8 @@ pub(super) struct Object<'a, 'h> {
     pub calls: &'a [Call<'h>],
     pub legend: &'a Legend<'h>,
     pub options: &'h Options,
+    /// What the unknown outcomes could hide. The check of each object adds to it.
+    pub hidden: &'a RefCell<Hidden>,
 }
 
 type Operations<M> = Vec<Operation<<M as linearizable::Model>::Op, <M as linearizable::Model>::Ret>>;
@@ -58,7 +64,7 @@ impl<'h> Object<'_, 'h> {
             Model::Store => self.search::<Store>(&self.store()?, budget),
             Model::Counter => self.linearizable_counter(&self.counter()?),
             Model::Set => self.linearizable_set(self.set()?),
-            Model::List => self.search::<List>(&self.list()?, budget),
+            Model::List => self.linearizable_list(&self.list()?),
             Model::Queue => self.linearizable_queue(&self.queue()?),
             Model::Lock => self.search::<Lock>(&self.lock()?, budget),
             Model::Log => self.log()?,
@@ -214,6 +220,26 @@ impl<'h> Object<'_, 'h> {
                 }
             })
         })
+    }
+
+    /// A pop with an unknown outcome may stand for the loss of an element that no pop and no last read has returned.
+    fn linearizable_list(&self, all: &Operations<List>) -> Finding {
+        let mut missing = BTreeSet::new();
+        let mut last_read: &[i64] = &[];
+        for (one, _, ret) in completed(all) {
+            match (&one.op, ret) {
+                (ListOp::Append { value } | ListOp::Insert { value, .. }, _) => _ = missing.insert(value),
+                (_, ListRet::Popped(Some(value))) => _ = missing.remove(value),
+                (_, ListRet::Values(values)) => last_read = values,
+                _ => {}
+            }
+        }
+        for value in last_read {
+            missing.remove(value);
+        }
+        let unknown = all.iter().filter(|one| one.op == ListOp::Pop && one.outcome == Outcome::Unknown).count();
+        self.hidden.borrow_mut().losses += unknown.min(missing.len());
+        self.search::<List>(all, self.options.budget)
     }
 
     fn list(&self) -> Result<Operations<List>, BadEvent> {

@@ -88,7 +88,7 @@ impl Model {
             Model::Counter => "`:read`, `:add 3`, `:fetch-add 3` -> the previous count",
             Model::Set => "`:read`, `:add 3`, `:remove 3`, `:contains 3` -> true or false",
             Model::List => "`:read`, `:append 3`, `:insert [index 3]`, `:pop`",
-            Model::Queue => "First in, first out: `:enqueue 3`, `:dequeue`, `:drain` -> all that was left",
+            Model::Queue => "First in, first out: `:enqueue 3`, `:dequeue`, `:ack 3`, `:drain` -> all that was left",
             Model::Lock => "`:acquire`, `:release`, `:try-acquire`; with the owner as `:value`, only it may release",
             Model::Log => "`:append` -> the entry's index, `:read` -> the last index",
             Model::Bank => "`:transfer`, `:read` -> `{account balance}`: the total is constant, no balance is negative",
@@ -122,7 +122,7 @@ pub struct Options {
     ///
     /// For transactions, this is Elle's name for an isolation level. It defaults to the level in an exported history,
     /// or otherwise to strict serializability. For other models, the default is `linearizable`. Sets, counters and
-    /// queues also support `eventual`, and counters also support `bounds`.
+    /// queues also support `eventual`, counters `bounds`, and queues with acknowledgements `ordered` and `strict`.
     pub level: Option<String>,
     /// Whether each key is an independent object. The key is taken from the field `:key`; without that field, each
     /// `:value` must be `[key value]`. By default, keys are independent if there is a `:key` field or the tuples are

@@ -1,4 +1,4 @@
-//! Queues: linearizable, or without any order as in Jepsen's `total-queue`.
+//! Queues whose dequeues remove their elements: linearizable, or without any order as in Jepsen's `total-queue`.
 
 use std::collections::BTreeMap;
 
@@ -23,6 +23,10 @@ impl<'h> Object<'_, 'h> {
     }
 
     pub(super) fn linearizable_queue(&self, all: &Operations) -> Finding {
+        let missing =
+            balances(all).values().map(|balance| (balance.confirmed - balance.dequeued).max(0) as usize).sum();
+        self.hidden.borrow_mut().losses += unknown_dequeues(all).min(missing);
+
         let has_order = |call: &&Call<'_>| call.f() == "drain" && call.output.items().is_some_and(|all| all.len() > 1);
         let unchecked = self.calls.iter().filter(has_order).find(|drain| !self.is_undisturbed(drain));
         match (self.search::<Queue>(all, self.options.budget), unchecked) {
@@ -41,6 +45,7 @@ impl<'h> Object<'_, 'h> {
             "enqueue" if call.argument().is_nil() => Err(call.argument().is_not("a value to enqueue")),
             "enqueue" => Ok(QueueOp::Enqueue { value: self.code(call.argument()) }),
             "dequeue" => Ok(QueueOp::Dequeue),
+            "ack" => Err("an `:ack` needs the level `eventual`, `ordered` or `strict`".to_owned()),
             _ => Err(call.is_not("`:enqueue`, `:dequeue` or `:drain`")),
         };
         let mut all = operations(&calls, op, |op, call| match op {
@@ -100,8 +105,9 @@ impl<'h> Object<'_, 'h> {
                 }
             }
         }
-        let unknown = all.iter().filter(|one| one.op == QueueOp::Dequeue && one.outcome == Outcome::Unknown).count();
+        let unknown = unknown_dequeues(&all);
         let count = missing.len();
+        self.hidden.borrow_mut().losses += count;
         let finding = match (missing.first(), drained.zip(drained.and_then(Call::ok))) {
             (Some((value, since, _)), Some((drain, at))) if count > unknown => {
                 let by = Invocation { process: drain.pair.process, invoked_ns: drain.pair.invoked };
@@ -112,7 +118,7 @@ impl<'h> Object<'_, 'h> {
                     "queue: {value}, enqueued at {since}, is missing after the drain at {drain}; {count} missing in \
                      all, with {unknown} unknown dequeues"
                 );
-                violations.add(Violation { details, ..Violation::new(text).at(at) });
+                violations.add(Violation { details, ..Violation::about("lost", text).at(at) });
                 Finding::Pass
             }
             (Some(_), None) => {
@@ -127,12 +133,18 @@ impl<'h> Object<'_, 'h> {
     }
 }
 
+fn unknown_dequeues(all: &Operations) -> usize {
+    all.iter().filter(|one| one.op == QueueOp::Dequeue && one.outcome == Outcome::Unknown).count()
+}
+
 /// What happened to one value.
 #[derive(Default)]
 struct Balance {
     /// The number of enqueues that did not fail, and the first of their invocations.
     attempted: i64,
     first: Option<u64>,
+    /// The number of enqueues that succeeded.
+    confirmed: i64,
     dequeued: i64,
 }
 
@@ -143,6 +155,7 @@ fn balances(all: &Operations) -> BTreeMap<i64, Balance> {
             (QueueOp::Enqueue { value }, Outcome::Ok { .. } | Outcome::Unknown) => {
                 let balance = balances.entry(*value).or_default();
                 balance.attempted += 1;
+                balance.confirmed += i64::from(one.outcome != Outcome::Unknown);
                 balance.first = Some(balance.first.map_or(one.invoked, |first| first.min(one.invoked)));
             }
             (_, Outcome::Ok { ret: QueueRet::Value(Some(value)), .. }) => {

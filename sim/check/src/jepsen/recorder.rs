@@ -2,7 +2,7 @@
 
 use super::history::{INITIAL_PROCESS, Pairing};
 use super::syntax::Place;
-use super::{Error, History, Options, Validity, Value};
+use super::{Error, Hidden, History, Options, Validity, Value};
 use crate::{Details, Missed, Violation, Violations};
 
 /// Collects events as clients report them. Its explanations refer to clients and times instead of lines in a file.
@@ -64,19 +64,19 @@ impl Recorder {
     }
 
     /// Checks the history recorded so far. `process_of` returns the process number of the n-th invocation, for
-    /// diagrams.
+    /// diagrams. The result of a pass says what the unknown outcomes could hide.
     ///
     /// # Errors
     ///
     /// Returns the reason if the history does not pass.
-    pub fn check(&self, options: &Options, process_of: &dyn Fn(usize) -> u32) -> Result<(), Rejected> {
+    pub fn check(&self, options: &Options, process_of: &dyn Fn(usize) -> u32) -> Result<Hidden, Rejected> {
         let history = &self.pairing.history;
         let judgement = history.check(options).map_err(|error| match error {
             Error::Event(error) => Rejected::Invalid(format!("{}: {}", history.event(error.line), error.message)),
             options => Rejected::Invalid(options.to_string()),
         })?;
         match judgement.verdict {
-            Validity::Pass => Ok(()),
+            Validity::Pass => Ok(judgement.hidden),
             Validity::Unknown if judgement.is_vacuous => Err(Rejected::Vacuous(judgement.explanation)),
             Validity::Unknown => Err(Rejected::Unknown(judgement.explanation)),
             Validity::Fail => {

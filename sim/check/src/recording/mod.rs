@@ -118,8 +118,11 @@ pub enum Function {
     Cas,
     /// Adds the argument to a queue.
     Enqueue,
-    /// Removes an element from a queue and returns it, or returns `nil`.
+    /// Removes an element from a queue and returns it, or returns `nil`. If the queue has acknowledgements, the element
+    /// is only delivered.
     Dequeue,
+    /// Removes the argument from a queue that has delivered it.
+    Ack,
     /// Removes all elements from a queue, and returns them.
     Drain,
     /// Takes a lock for the owner in the argument.

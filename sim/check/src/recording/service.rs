@@ -104,6 +104,8 @@ pub fn duties<'r>(recording: &Recording, recovery: &'r Recovery) -> BTreeMap<Opt
         };
         met.extend(recording.requests.iter().any(has_refused).then_some(Duty::AnyOperation));
         owed.retain(|duty| !met.contains(duty) && !matches!(duty, Duty::Operation(key, _) if is_stuck(key)));
+        // Clients cannot choose which server delivers a message, and so gets its acknowledgement.
+        owed.retain(|duty| !matches!(duty, Duty::Operation(_, Function::Ack)));
         if !owed.is_empty() {
             all.insert(server, owed);
         }

@@ -55,6 +55,12 @@ excuses! {
     UnknownOutcome = "unknown-outcome",
         "An operation that gets no reply, or an unknown outcome, before the first fault.",
         "The same kind of operation succeeds after the heal.";
+    PossibleLoss = "possible-loss",
+        "A successful write to a queue, a list or a counter that may be lost. The count is an upper bound.",
+        "An operation with an unknown outcome may have removed its element, or may have added its amount.";
+    PossibleReordering = "possible-reordering",
+        "A message of a queue that a later one seems to have overtaken.",
+        "A dequeue with an unknown outcome may have received it in time. Each excuses one message.";
     SingleUseConnections = "single-use-connections",
         "A connection that is lost in place of a second reply. The run does not reuse connections from then on.",
         "It happens in the trial, or before the first fault of a run without one.";

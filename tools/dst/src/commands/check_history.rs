@@ -28,7 +28,8 @@ pub(crate) struct CheckHistoryArgs {
     pub model: Option<Model>,
     /// The consistency level to check. For transactions, use one of Elle's levels, such as `snapshot-isolation`
     /// (default: the level in an exported history, or else `strict-serializable`). For objects, use `linearizable` (the
-    /// default), `eventual` (sets, counters and queues) or `bounds` (counters)
+    /// default), `eventual` (sets, counters and queues), `bounds` (counters), or `ordered` or `strict` (queues with
+    /// `:ack`)
     #[arg(long, value_name = "LEVEL")]
     pub level: Option<String>,
     /// Check one independent object per key, reading each `:value` as `[key value]` unless the operations have a `:key`

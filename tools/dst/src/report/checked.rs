@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use seedbed::system::{Excuses, ObligationKind, Release};
+use seedbed::system::{Excuse, Excuses, ObligationKind, Release};
 
 use crate::base::text::count;
 use crate::sweep::scope::Occurrences;
@@ -56,6 +56,13 @@ pub(crate) fn known_bugs(row: &ScenarioRow) -> impl Iterator<Item = String> {
     let line =
         |Occurrences { bug, runs, seed }: &Occurrences| format!("{}, first seed {seed}: {bug}", count(*runs, "run"));
     row.scope.known_bugs.iter().map(line)
+}
+
+/// What the operations with an unknown outcome could hide from the checks, if anything.
+pub(crate) fn hidden(excuses: &Excuses) -> Option<String> {
+    let kinds = [(Excuse::PossibleLoss, "lost write"), (Excuse::PossibleReordering, "reordered message")];
+    let each = Vec::from_iter(kinds.iter().filter_map(|(excuse, noun)| Some(count(*excuses.get(excuse)?, noun))));
+    (!each.is_empty()).then(|| format!("the unknown outcomes could hide up to {}", each.join(" and ")))
 }
 
 /// `excused: 2 known-failure, 1 vacuous-run`, or `None` if no excuse was used.

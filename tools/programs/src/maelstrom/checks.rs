@@ -7,6 +7,7 @@ use seedbed::check::{Check, Finished, Verdict, eventual, replies};
 use seedbed::history::Ended;
 use seedbed::metric::{Consistency, Watch};
 use seedbed::models::{CounterOp, SetOp};
+use seedbed::system::{Excuse, note_excuse};
 
 use super::requests::{Any, Echo, Generate};
 
@@ -63,6 +64,9 @@ impl Check for Converged {
         // A run without a heal has failed already.
         if finals.is_empty() && run.healed_ns.is_some() && set.len() + counter.len() > 0 {
             findings.undecided = Some("no final read succeeded, so convergence could not be checked".to_owned());
+        }
+        if findings.violations.is_empty() {
+            (0..eventual::hidden_losses(&counter)).for_each(|_| note_excuse(Excuse::PossibleLoss));
         }
         Ok(findings.into())
     }

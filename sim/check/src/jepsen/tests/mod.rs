@@ -1,7 +1,9 @@
 //! Histories that are read, checked and written.
 
+mod broker;
 mod export;
 mod fields;
+mod hidden;
 mod models;
 mod mutated;
 mod reading;

@@ -188,7 +188,7 @@ fn each_kind_of_violation_is_reported() {
     for (options, rows, kinds) in [
         (eventual(Model::Set), "0 add 1; 0 read nil -> [1 1]; 0 read nil -> [2]", &["", "made-up", "lost"][..]),
         (eventual(Model::Counter), &format!("1 invoke add 2; 0 read nil -> 1; {finals}"), &["count", "diverged"]),
-        (eventual(Model::Queue), "0 enqueue 1; 0 dequeue nil -> 2; 0 drain nil -> []", &["made-up", ""]),
+        (eventual(Model::Queue), "0 enqueue 1; 0 dequeue nil -> 2; 0 drain nil -> []", &["made-up", "lost"]),
         (beginning(Model::Bank, "[1 1]"), "0 read nil -> [1 2]; 0 read nil -> [3 -1]", &["", "made-up", "negative"]),
         (Model::Kafka.into(), "0 send 1 :key 1 -> 5; 0 poll {1 6} -> {1 [[4 2]]}", &["made-up", "nonmonotonic-poll"]),
         (

@@ -23,6 +23,7 @@ mod narratives;
 mod obligations;
 mod pages;
 mod programs;
+mod queues;
 mod replay;
 mod screen;
 mod setup;

@@ -44,7 +44,7 @@ checks! {
     TransactionsAreIsolated = "isolation", is_safety: true, |run| model(run, Self::NAME, Checker::Isolation);
     /// The eventual models evaluate the final reads, so they cannot judge the beginning of a history.
     HistoryFitsModel = "history", is_safety: false, |run| model(run, Self::NAME, Checker::Other);
-    RepliesAreIntact = "program", is_safety: true, |run| judge(run, replies::intact);
+    RepliesAreIntact = "program", is_safety: true, |run| judge(run, intact);
     RepliesAreUnderstood = "replies", is_safety: false, |run| judge(run, understood);
     VersionsHold = "version", is_safety: true, |run| judge(run, numbered);
     WatchesHold = "watch", is_safety: false, |run| judge(run, delivered);
@@ -74,7 +74,11 @@ fn model(run: &Finished, name: &'static str, checker: Checker) -> Result<Verdict
 
     let process_of = |nth: usize| operations.get(nth).map_or(u32::MAX, |operation| operation.process);
     match record::with(|recording| recording.recorder())?.check(&options, &process_of) {
-        Ok(()) => judge(run, |recording| durability::lost(recording, |read| read.purpose == Purpose::FinalRead)),
+        Ok(hidden) => {
+            (0..hidden.losses).for_each(|_| note_excuse(Excuse::PossibleLoss));
+            (0..hidden.reorderings).for_each(|_| note_excuse(Excuse::PossibleReordering));
+            judge(run, |recording| durability::lost(recording, |read| read.purpose == Purpose::FinalRead))
+        }
         Err(Rejected::Violated(violations)) => Ok(Verdict::Fail(violations)),
         Err(Rejected::Vacuous(why)) => Ok(Verdict::Vacuous(why)),
         Err(Rejected::Unknown(why)) => Ok(Verdict::Unknown(why)),
@@ -95,6 +99,11 @@ fn count(kind: ObligationKind, name: &str, attempts: impl Iterator<Item = bool>)
 /// Counts one run for a check that applies to it, but may have found nothing to examine.
 fn count_run<C: Check>(has_evidence: bool) {
     count(ObligationKind::Check, C::NAME, [has_evidence].into_iter());
+}
+
+fn intact(recording: &Recording) -> Violations {
+    count_run::<RepliesAreIntact>(recording.requests.iter().any(|request| request.success().is_some()));
+    replies::intact(recording)
 }
 
 fn numbered(recording: &Recording) -> Findings {

@@ -77,8 +77,8 @@ impl Op for Printed {
     #[rustfmt::skip]
     const KINDS: &'static [&'static str] = &[
         "get", "put", "append", "cas", "delete", "scan", "read", "write", "add", "fetch-add", "remove", "contains",
-        "insert", "pop", "enqueue", "dequeue", "drain", "acquire", "try-acquire", "release", "transfer", "txn", "line",
-        "other",
+        "insert", "pop", "enqueue", "dequeue", "ack", "drain", "acquire", "try-acquire", "release", "transfer", "txn",
+        "line", "other",
     ];
 
     fn kind(&self) -> &'static str {

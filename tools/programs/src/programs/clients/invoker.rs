@@ -103,12 +103,21 @@ impl<'a> Invoker<'a> {
     }
 
     async fn perform(&mut self, operation: Operation<'_>) -> Result<Answer, Unsuccessful> {
+        self.perform_with(operation, &mut Values::new()).await
+    }
+
+    /// Performs and records an operation that shares the groups of its replies with another one.
+    pub(super) async fn perform_with(
+        &mut self,
+        operation: Operation<'_>,
+        groups: &mut Values,
+    ) -> Result<Answer, Unsuccessful> {
         let argument = match operation.old {
             Some(old) => Value::Seq([text(old), operation.value.clone()].into()),
             None => operation.value.clone(),
         };
         let pending = self.invoke(operation.function, operation.key, argument);
-        let result = self.driver.perform(operation, &mut Values::new()).await;
+        let result = self.driver.perform(operation, groups).await;
         self.complete(pending, result.as_ref());
         result
     }
@@ -127,12 +136,11 @@ impl<'a> Invoker<'a> {
 
     /// Reads a key, or dequeues from it.
     pub(super) async fn read(&mut self, key: &str) -> Result<Answer, Unsuccessful> {
-        let function = match self.model {
-            Model::ListAppend => return Ok(self.transaction(&[(key.to_owned(), None)]).await?.remove(0)),
-            Model::Queue => Function::Dequeue,
-            _ => Function::Read,
-        };
-        self.perform(Operation { function, key, value: &Value::Nil, old: None }).await
+        match self.model {
+            Model::ListAppend => Ok(self.transaction(&[(key.to_owned(), None)]).await?.remove(0)),
+            Model::Queue => self.consume(key).await,
+            _ => self.perform(Operation { function: Function::Read, key, value: &Value::Nil, old: None }).await,
+        }
     }
 
     /// Records that a queue has just been found empty.

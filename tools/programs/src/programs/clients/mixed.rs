@@ -23,6 +23,9 @@ const ATTEMPTS_WITHOUT_BACKOFF: u32 = 2;
 const BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_millis(600);
 
+/// The fraction of the messages that their consumer does not acknowledge, if the scenario has the operation `ack`.
+const ABANDONED: f64 = 0.1;
+
 /// The arguments of the workload `mixed`.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -273,6 +276,10 @@ fn draw_transaction(client: &Invoker<'_>, params: &Params, args: &Mixed) -> Vec<
 /// it has read or written.
 async fn access(client: &mut Invoker<'_>, key: &str, seen: Option<&Value>, args: &Mixed) -> Option<Value> {
     if rand::chance(args.reads) {
+        if client.has(Kind::Ack) && rand::chance(ABANDONED) {
+            client.abandon_message(key, args.think()).await;
+            return None;
+        }
         return client.read(key).await.ok().map(|found| found.value);
     }
     if client.has(Kind::Delete) && rand::chance(args.deletes) {

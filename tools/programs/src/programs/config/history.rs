@@ -18,8 +18,9 @@ pub(crate) struct CheckSettings {
     /// The model of the data that the operations read and write. With `"none"`, each line of output counts as an
     /// operation and is not checked.
     model: String,
-    /// The consistency level to check: an isolation level as Elle names it or, for some models, `"eventual"` or
-    /// `"bounds"`. The default is the strongest level. It can be a placeholder for a setting.
+    /// The consistency level to check: an isolation level as Elle names it or, for some models, `"eventual"`,
+    /// `"bounds"`, `"ordered"` or `"strict"`. The default is the strongest level. It can be a placeholder for a
+    /// setting.
     level: Option<String>,
     /// The initial value, count or elements of each object. For a bank, this is the total balance.
     initial: Option<serde_json::Value>,
@@ -50,8 +51,9 @@ impl CheckSettings {
         self.initial.is_some().then_some("history.initial")
     }
 
+    /// Whether a write may take time to become visible, as it also may at the levels for brokers.
     pub(crate) fn is_eventual(&self) -> bool {
-        self.level.as_deref() == Some("eventual")
+        matches!(self.level.as_deref(), Some("eventual" | "ordered" | "strict"))
     }
 
     pub(crate) fn options(&self) -> Options {
@@ -94,7 +96,7 @@ pub(crate) enum Checker {
     Linearizability,
     /// The search for anomalies among transactions.
     Isolation,
-    /// The rules of a bank, and of the levels `eventual` and `bounds`.
+    /// The rules of a bank, and of the levels below linearizability.
     Other,
 }
 

@@ -35,6 +35,7 @@ pub(crate) enum Kind {
     Add,
     Enqueue,
     Dequeue,
+    Ack,
     Acquire,
     Release,
     Txn,
@@ -59,7 +60,7 @@ const MODELS: [ModelOperations; 7] = {
         ModelOperations { model: Model::Register, read: Read, writes: &[Write], others: &[Cas, Delete, Watch] },
         ModelOperations { model: Model::Set, read: Read, writes: &[Add], others: &[Watch] },
         ModelOperations { model: Model::Counter, read: Read, writes: &[Add], others: &[] },
-        ModelOperations { model: Model::Queue, read: Dequeue, writes: &[Enqueue], others: &[] },
+        ModelOperations { model: Model::Queue, read: Dequeue, writes: &[Enqueue], others: &[Ack] },
         ModelOperations { model: Model::Lock, read: Release, writes: &[Acquire], others: &[] },
         ModelOperations { model: Model::ListAppend, read: Txn, writes: &[Txn], others: &[] },
     ]
@@ -89,6 +90,7 @@ impl Kind {
             Kind::Add => Function::Add,
             Kind::Enqueue => Function::Enqueue,
             Kind::Dequeue => Function::Dequeue,
+            Kind::Ack => Function::Ack,
             Kind::Acquire => Function::Acquire,
             Kind::Release => Function::Release,
             Kind::Txn | Kind::Watch => return None,
@@ -199,7 +201,7 @@ impl Operations {
             return Ok(());
         }
 
-        // `acquire` passes its groups on to `release`, which follows it in the table.
+        // `acquire` passes its groups on to `release`, which follows it in the table, and `dequeue` to `ack`.
         let mut inherited = scope.values.clone();
         for &kind in self.requests.keys() {
             let mut values = inherited.clone();
@@ -209,7 +211,7 @@ impl Operations {
             let scope = Scope { values: &values, ..scope };
             let after = self.requests[&kind].validate(&kind.key(), kind.place(), connect, scope)?;
             self.check_effect(kind, of_model.model, &after).map_err(|error| error.key(kind.key()))?;
-            if kind == Kind::Acquire {
+            if matches!(kind, Kind::Acquire | Kind::Dequeue) {
                 inherited = after;
             }
         }
@@ -253,6 +255,8 @@ impl Operations {
         let requests = &self.requests[&kind];
         for &word in kind.arguments() {
             let is_needed = match word {
+                // The connection, or a group of the dequeue, may identify the message.
+                _ if kind == Kind::Ack => false,
                 // A release may name its lock by a group of the acquire.
                 "key" => self.has_keys() && kind != Kind::Release,
                 // A counter may be raised by one, and a lock need not know its owner.
@@ -335,6 +339,8 @@ pub(crate) fn is_recorded(kind: &str, model: &str, has: impl Fn(&str) -> bool) -
         // A deletion is recorded as the write of no value.
         Some(Model::Kv) if kind == "put" => has("put") || has("delete"),
         Some(Model::Queue) if kind == "drain" => true,
+        // The last requests of `dequeue` may be an acknowledgement.
+        Some(Model::Queue) if kind == "ack" => true,
         _ => !matches!(kind, "delete" | "txn") && has(kind),
     }
 }

@@ -5,7 +5,7 @@ use seedbed::scenario::{Diagnostic, suggest};
 
 use super::events::READY;
 use super::folds::{Metrics, Use};
-use super::operations::COMMAND;
+use super::operations::{COMMAND, Kind};
 use super::params::{BASE, Params};
 use super::request::{Place, Request, Requests};
 use super::role::Ready;
@@ -183,6 +183,11 @@ impl Params {
                 let model = client.history.clone().unwrap_or_default().model();
                 self.operations().validate(model, connect, self.scope(scope.this, &of_connection))?;
             }
+        }
+        if self.operations().has(Kind::Ack) && !self.history()?.is_eventual() {
+            let error = Diagnostic::error("a queue with `ack` may deliver a message again, so it is not linearizable");
+            let help = "set `history.level` to \"eventual\", \"ordered\" or \"strict\"";
+            return Err(error.key("roles.client.history").help(help));
         }
 
         self.setup.validate("setup", Place::Step, connect, scope)?;

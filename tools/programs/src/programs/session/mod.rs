@@ -115,6 +115,12 @@ impl<'a> Session<'a> {
         self.link = None;
     }
 
+    /// Closes the link, and also makes a client program close its connection.
+    pub(crate) fn disconnect(&mut self) {
+        self.close();
+        self.channel = None;
+    }
+
     /// Whether the next operation can use the link of the last one.
     pub(crate) fn is_open(&self) -> bool {
         self.link.is_some()
@@ -420,7 +426,8 @@ impl<'a> Session<'a> {
     /// Shows a reply to the trace, and to the events of the scenario.
     fn observe(&self, reply: &str) {
         note_reply(|| readable(reply.trim_end()));
-        if !self.params.events.is_empty() && !self.is_health_check {
+        let has_patterns = !self.params.events.is_empty() || !self.params.releases.is_empty();
+        if has_patterns && !self.is_health_check {
             self.params.observe(&readable(reply.trim_end()));
         }
     }

@@ -112,7 +112,7 @@ impl Subject for Case {
         let mut recorder = Recorder::default();
         (0..).zip(&events).for_each(|(at, event)| recorder.add("client", 0, at, event.parse().unwrap()).unwrap());
         let recorded = match recorder.check(&self.options(), &|_| 0) {
-            Ok(()) => Pass,
+            Ok(_) => Pass,
             Err(Rejected::Violated(_)) => Fail,
             Err(_) => Unknown,
         };

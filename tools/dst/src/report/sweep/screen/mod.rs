@@ -149,6 +149,7 @@ fn verdict(summary: &Summary, is_verbose: bool) -> String {
     if summary.verdict().exit() == Exit::Passed {
         text.extend(checked::lines(summary).into_iter().map(|line| line + "\n"));
     }
+    text.extend(checked::hidden(&summary.excuses).map(|line| line + "\n"));
     if is_verbose {
         text.extend(checked::excuses(&summary.excuses).map(|line| line + "\n"));
     }

@@ -17,6 +17,7 @@ use super::log::Log;
 use crate::programs::base::template::Values;
 use crate::programs::config::operations::{Kind, ModelOperations, Operations};
 use crate::programs::config::params::Params;
+use crate::programs::config::request::Request;
 use crate::programs::session::Session;
 use crate::programs::wire::Problem;
 
@@ -78,15 +79,30 @@ pub(super) struct Driver<'a> {
     pub session: Session<'a>,
     params: &'a Params,
     log: Rc<Log>,
+    /// The requests of `dequeue` that follow the delivery, if they have turned out to be its acknowledgement.
+    implied_ack: &'a [Request],
 }
 
 impl<'a> Driver<'a> {
     pub(super) fn new(params: &'a Rc<Params>, log: Rc<Log>) -> Driver<'a> {
         let of_model = ModelOperations::of(log.settings.model()).expect("the model has been validated");
-        Driver { operations: params.operations(), of_model, session: Session::new(params, None), params, log }
+        Driver {
+            operations: params.operations(),
+            of_model,
+            session: Session::new(params, None),
+            params,
+            log,
+            implied_ack: &[],
+        }
     }
 
-    /// Performs an operation. `groups` carries what templates capture from an acquire to its release.
+    /// Whether the message that has just been dequeued is still to be acknowledged.
+    pub(super) fn acknowledges(&self) -> bool {
+        self.operations.has(Kind::Ack) || !self.implied_ack.is_empty()
+    }
+
+    /// Performs an operation. `groups` carries what templates capture from an acquire to its release, and from a
+    /// dequeue to its acknowledgement.
     pub(super) async fn perform(
         &mut self,
         operation: Operation<'_>,

@@ -22,6 +22,8 @@ impl Driver<'_> {
     ) -> Result<Answer, Unsuccessful> {
         let value = match operation.value {
             Value::Nil => None,
+            // The dequeue has captured a group of this name.
+            _ if kind == Kind::Ack && values.contains_key("value") => None,
             Value::String(name) => Some(self.log.padded(name)),
             amount => Some(amount.to_string()),
         };
@@ -53,22 +55,37 @@ impl Driver<'_> {
 
     /// Sends the requests of an operation, and returns the last reply that has a result.
     async fn send_requests(&mut self, kind: Kind, values: &mut Values) -> Result<Reply, Unsuccessful> {
-        let requests = self.operations.get(kind).expect("only the given operations are drawn");
+        let is_ack = kind == Kind::Ack;
+        let implied_ack = std::mem::take(&mut self.implied_ack);
+        // An error names the operation that has the request in the scenario.
+        let (kind, requests) = match self.operations.get(kind) {
+            None if is_ack => (Kind::Dequeue, implied_ack),
+            given => (kind, given.expect("only the given operations are drawn").iter().as_slice()),
+        };
+        let may_imply_ack =
+            kind == Kind::Dequeue && !is_ack && self.log.settings.is_eventual() && !self.operations.has(Kind::Ack);
+
         // A later reply, such as that to COMMIT, must not hide one whose value is damaged or cut off.
         let is_counter = self.of_model.model == Model::Counter;
         let has_value = |reply: &Reply| !is_counter && names_in(&reply.result).next().is_some();
         let rank = |reply: &Reply| if has_value(reply) { 2 } else { u8::from(reply.has_group || reply.may_be_cut) };
         let mut result = Reply::default();
         for (index, request) in requests.iter().enumerate() {
-            let position = if index == 0 { Position::First } else { Position::Later };
+            let rest = &requests[index + 1..];
+            let is_referred_to = |reply: &Reply| reply.groups.keys().any(|group| rest.iter().any(|it| it.uses(group)));
+            let position = if index == 0 && !is_ack { Position::First } else { Position::Later };
             match self.session.request(request, values, position).await {
                 Ok(reply) if reply.is_empty => return Ok(reply),
+                Ok(reply) if may_imply_ack && has_value(&reply) && is_referred_to(&reply) => {
+                    self.implied_ack = rest;
+                    return Ok(reply);
+                }
                 Ok(reply) if rank(&reply) >= rank(&result) => result = reply,
                 Ok(_) => {}
                 Err(problem) => {
                     // These two fail in the normal course of things.
                     let is_usual = matches!((kind, &problem), (Kind::Cas | Kind::Acquire, Problem::Failed(_)));
-                    if !is_usual || index + 1 < requests.iter().len() {
+                    if !is_usual || !rest.is_empty() {
                         self.session.close();
                     }
                     let outcome = match problem {

@@ -23,7 +23,7 @@ impl<'a> Examination<'a> {
         match function {
             _ if client.model == Model::Lock => return self.acquire(key).await,
             Function::Read | Function::Dequeue => return client.read(key).await.map(drop),
-            Function::Enqueue => return self.enqueue(key).await,
+            Function::Enqueue | Function::Ack => return self.enqueue(key).await,
             Function::Cas => self.cas(key).await?,
             Function::Delete => {
                 client.write(client.writes()[0], key).await?;

@@ -100,7 +100,8 @@ impl Examination<'_> {
         if log.final_readers.get() > 0 || !is_healed {
             return;
         }
-        if is_brief {
+        // A server that has not recovered needs the whole examination, which alone leads to a verdict on it.
+        if is_brief && self.have_all_recovered() {
             self.write_once().await;
         } else {
             self.repeat_everything().await;
@@ -109,7 +110,8 @@ impl Examination<'_> {
 
     /// Requires that the cluster accepts a write, and delivers it.
     async fn write_once(mut self) {
-        if let Some((key, function)) = self.tried_writes().first() {
+        // A deletion may leave the data as it was.
+        if let Some((key, function)) = self.tried_writes().iter().find(|(_, function)| *function != Function::Delete) {
             let backoff = Backoff::begin();
             while unhurried(self.exercise(*function, key)).await.is_err() {
                 backoff.wait().await;

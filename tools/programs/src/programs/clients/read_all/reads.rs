@@ -6,10 +6,11 @@ use check::recording::{Purpose, durability};
 use seedbed::system::extend_quiet;
 use seedbed::time;
 
-use super::{Examination, SETTLE, unhurried};
+use super::{Examination, SETTLE, unhurried, within_quiet};
 use crate::programs::base::template::Node;
 use crate::programs::base::{Backoff, PAUSE, record};
 use crate::programs::clients::invoker::Invoker;
+use crate::programs::clients::queues;
 use crate::programs::server;
 
 /// The number of keys that are read from every server, whether or not it has served them before.
@@ -28,6 +29,7 @@ impl<'a> Examination<'a> {
         self.read_each(&keys).await;
         if is_healed {
             self.await_duties(Duty::is_read).await;
+            self.await_redeliveries().await;
         }
         let params = self.client.params;
         for server in self.read_from_each_server(&keys).await {
@@ -43,6 +45,7 @@ impl<'a> Examination<'a> {
             self.read_each(keys).await;
             self.read_from_each_server(keys).await;
         }
+        self.await_redeliveries().await;
         // A weak isolation level allows stale reads, but not for ever.
         let is_stale = record::with(|recording| !durability::lost(recording, |read| read.invoked > began).is_empty());
         if is_stale || self.needs_final_reads() {
@@ -52,6 +55,24 @@ impl<'a> Examination<'a> {
             self.client.purpose = Purpose::FinalRead;
             self.read_each(keys).await;
             self.read_from_each_server(keys).await;
+        }
+    }
+
+    /// Drains the queues until each message has been acknowledged, or the time is up. A broker withholds a message
+    /// until it gives up on the consumer that has it.
+    async fn await_redeliveries(&mut self) {
+        let owing = || record::with(|recording| queues::unacknowledged(recording));
+        let backoff = Backoff::begin();
+        let drains = async {
+            while !owing().is_empty() {
+                backoff.wait().await;
+                for key in owing() {
+                    _ = self.read_to_the_end(&key).await;
+                }
+            }
+        };
+        if !owing().is_empty() {
+            within_quiet(drains).await;
         }
     }
 

@@ -25,7 +25,9 @@ impl<'a> Examination<'a> {
     pub(super) fn tried_writes(&self) -> BTreeSet<(String, Function)> {
         let is_earlier = |request: &&Request| request.invoked < self.recovery.began;
         let mut tried = record::with(|recording| accesses(recording.requests.iter().filter(is_earlier)));
-        tried.retain(|(_, it)| !matches!(it, Function::Read | Function::Dequeue | Function::Drain | Function::Release));
+        tried.retain(|(_, it)| {
+            !matches!(it, Function::Read | Function::Dequeue | Function::Ack | Function::Drain | Function::Release)
+        });
         // A short run may not have drawn each kind.
         if let Some((key, _)) = tried.first().cloned() {
             let others = [Kind::Cas, Kind::Delete].into_iter().filter(|kind| self.client.has(*kind));
@@ -103,6 +105,12 @@ impl<'a> Examination<'a> {
         self.recovery.servers = required.map(|server| server.name.clone()).collect();
         let lost = params.nodes().iter().filter(|node| server::is_lost(node.id));
         self.recovery.lost = lost.map(|node| node.name.clone()).collect();
+    }
+
+    /// Whether each server has answered the reads that it owes, and has completed its steps.
+    pub(super) fn have_all_recovered(&mut self) -> bool {
+        self.duties(&Duty::is_read).is_empty()
+            && record::with(|recording| service::unfinished_steps(recording, &self.recovery).is_empty())
     }
 
     /// Asks the servers for some kinds of duty, until none is left or the time is up.
