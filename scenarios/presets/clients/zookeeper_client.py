@@ -6,6 +6,7 @@ is the names of the servers.
 
 import itertools
 import logging
+import os
 import sys
 import threading
 import time
@@ -29,9 +30,15 @@ WATCHES = Guarantee("a watch fires before its session sees the change", needs=["
 
 SERVERS = sys.argv[1].split(",")
 
-# The timeout of a session, and how long its nodes may outlast it after the heal, in seconds.
+USER = os.environ.get("LOGIN_USER", "")
+PASSWORD = os.environ.get("LOGIN_PASSWORD", "")
+ACL = [security.make_digest_acl(USER, PASSWORD, all=True)] if USER else None
+LOGIN = Guarantee("a session without a login cannot read a protected node", needs=["dump"]) if USER else None
+
+# The timeout of a session, and how long its nodes may outlast it after the heal, in seconds. The server may raise
+# the timeout to two of its ticks.
 TIMEOUT = 2
-EXPIRY = 15
+EXPIRY = 45
 
 # The member that leaves and joins again.
 MEMBER = "server.0=server-0:2888:3888:{role};2181"
@@ -48,7 +55,13 @@ class ZooKeeper(seedbed.Client):
 
     def connect(self):
         self.session, self.seen, self.ephemeral = None, 0, None
-        self.zk = kazoo.KazooClient(self.host, timeout=TIMEOUT, command_retry={"max_tries": 5, "ignore_expire": False})
+        self.zk = kazoo.KazooClient(
+            self.host,
+            timeout=TIMEOUT,
+            command_retry={"max_tries": 5, "ignore_expire": False},
+            auth_data=[("digest", f"{USER}:{PASSWORD}")] if USER else None,
+            default_acl=ACL,
+        )
         self.zk.add_listener(lambda state: state == "LOST" and live_sessions.discard(self.session))
         self.zk.start(timeout=0.9)
         self.session, _ = self.zk.client_id or (None, None)
@@ -77,6 +90,8 @@ class ZooKeeper(seedbed.Client):
     def create(self):
         for path in ("barrier", "deletions", "clock", "left", "right", "members", "scratch"):
             self.zk.ensure_path(path)
+        if USER:
+            self.zk.set_acls("/", ACL)
 
     # The model `register`.
 
@@ -239,6 +254,8 @@ class ZooKeeper(seedbed.Client):
                 EPHEMERAL_ENDS.check(time.monotonic() < since + EXPIRY, server=self.host, name=name, stat=stat)
                 raise Fail(f"/members/{name} has not vanished")
         EPHEMERAL_ENDS.check(True)
+        if USER:
+            self.check_login()
 
         state = {}
         paths = [f"/{name}" for name in self.zk.get_children("/") if name not in ("members", "zookeeper")]
@@ -250,6 +267,16 @@ class ZooKeeper(seedbed.Client):
             parents = [path for path, (_, stat) in nodes.items() if stat.numChildren]
             paths = [f"{path}/{name}" for path in parents for name in self.zk.get_children(path)]
         return state
+
+    def check_login(self):
+        stranger = kazoo.KazooClient(self.host, timeout=TIMEOUT)
+        stranger.start(timeout=0.9)
+        # A server may also be configured to end such a session, so any error counts as a refusal.
+        request = stranger.get_async("/barrier")
+        request.wait(TIMEOUT)
+        stranger.stop()
+        stranger.close()
+        LOGIN.check(not request.successful(), server=self.host)
 
     def reconfigure(self, joining=None, leaving=None):
         """Names the version of the configuration, so that a late request cannot undo a later one."""

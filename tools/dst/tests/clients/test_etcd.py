@@ -4,4 +4,4 @@ from real import RealServerTest
 class Etcd(RealServerTest):
     def test_one_member(self):
         self.start("etcd", "--data-dir", "data")
-        self.check("etcd", actions=["compact", "defragment"])
+        self.check("etcd", setup=["prepare"], actions=["load", "compact", "defragment", "back-up"])

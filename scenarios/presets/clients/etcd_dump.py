@@ -1,0 +1,52 @@
+"""What a member of etcd reports about the state of its cluster."""
+
+from etcd_gateway import OPEN_END, brief, pairs
+from seedbed import Unknown
+
+# These fields may differ between members, or change without a request.
+VOLATILE = {
+    *("header", "member_id", "raft_term", "TTL"),
+    *("leader", "raftIndex", "raftTerm", "raftAppliedIndex", "dbSize", "dbSizeInUse"),
+    *("version", "storageVersion", "downgradeInfo", "dbSizeQuota", "hash_revision"),  # These depend on the release.
+}
+
+# Only later releases have these calls. Once a member has lacked one, no member is asked, so that releases can be mixed.
+optional_calls = {"maintenance/hashkv", "auth/status"}
+
+
+def lasting(response):
+    """The other fields of a response. Its lists are sets, whose order means nothing."""
+    fields = {name: brief(value) for name, value in response.items() if name not in VOLATILE}
+    return {name: sorted(value, key=repr) if isinstance(value, list) else value for name, value in fields.items()}
+
+
+def data(gateway):
+    """The pairs and the revision. The read is linearizable, so it also brings the member up to date."""
+    response = gateway.ask("kv/range", key=b"\0", range_end=OPEN_END)
+    state = {f"key {brief(pair.pop('key'))}": brief(pair) for pair in pairs(response)}
+    return state | {"header": lasting(response["header"])}
+
+
+def metadata(gateway):
+    """Everything else."""
+
+    def ask(path, **request):
+        return lasting(gateway.ask(path, **request))
+
+    state = {"status": ask("maintenance/status"), "alarms": ask("maintenance/alarm")}
+    for member in ask("cluster/member/list")["members"]:
+        state[f"member {member['ID']}"] = member
+    for lease in ask("lease/leases").get("leases", []):
+        state[f"lease {lease['ID']}"] = ask("lease/timetolive", ID=lease["ID"], keys=True)
+    for role in ask("auth/role/list").get("roles", []):
+        state[f"role {role}"] = ask("auth/role/get", role=role)
+    for user in ask("auth/user/list").get("users", []):
+        state[f"user {user}"] = ask("auth/user/get", name=user)
+    for path in sorted(optional_calls):
+        try:
+            state[path] = ask(path)
+        except Unknown as error:
+            if "Not Found" not in str(error):
+                raise
+            optional_calls.discard(path)
+    return state

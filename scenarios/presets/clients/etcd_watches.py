@@ -1,0 +1,119 @@
+"""Checks what the watches of one stream deliver.
+
+Seedbed checks the first watch, and reports its changes that are missing, repeated or out of order. The further ones
+have drawn options, and are compared with the acknowledged changes.
+"""
+
+from etcd_gateway import brief, covers, revision
+from seedbed import Guarantee
+
+EVENTS = Guarantee("an event continues the previous event of its key", needs=["watch"])
+SELECTION = Guarantee("a watch delivers the changes that its options select", needs=[])
+PROGRESS = Guarantee("a progress notification follows the events up to its revision", needs=[])
+PERIODIC = Guarantee("a periodic notification follows the events up to its revision", needs=[])
+
+# The ID of the response to a progress request.
+ALL_WATCHES = -1
+
+# For each revision, the new values of its keys, with `None` for a deletion. All sessions share this.
+acknowledged: dict[int, dict] = {}
+
+
+def new_value(event):
+    return None if event.get("type") == "DELETE" else event["kv"].get("value", b"")
+
+
+def describe(changes):
+    return [f"delete {brief(key)}" if value is None else f"put {brief(key)} {brief(value)}" for key, value in changes]
+
+
+class Watch:
+    def __init__(self, request):
+        self.request = request
+        #: The revision up to which all events have arrived, once the watch has been created.
+        self.position = None
+        #: The keys and values of each revision that has arrived, until they are compared.
+        self.unchecked = {}
+        #: The revision of the last notification, by its guarantee.
+        self.announced = {}
+        #: The pair of the last event of each key.
+        self.latest = {}
+        #: The events of a response whose last fragment is still to come.
+        self.fragments = []
+
+    def receive(self, response):
+        if response.get("created"):
+            start = self.request.get("start_revision")
+            self.position = start - 1 if start else revision(response)
+        elif "events" in response:
+            self.fragments += response["events"]
+            if not response.get("fragment"):
+                self.receive_events(self.fragments)
+                self.fragments = []
+        elif not response.get("canceled"):
+            self.announce(PERIODIC, response)
+
+    def announce(self, guarantee, response):
+        guarantee.expect()
+        self.announced[guarantee] = revision(response)
+
+    def receive_events(self, events):
+        new_events = [event for event in events if event["kv"]["mod_revision"] > self.position]
+        for event in new_events:
+            pair = event["kv"]
+            at = pair["mod_revision"]
+            for guarantee, announced in self.announced.items():
+                guarantee.check(at > announced, announced=announced, revision=at)
+            if "filters" not in self.request and pair["key"] in self.latest:
+                self.check_event(event, self.latest[pair["key"]])
+            self.latest[pair["key"]] = pair
+            self.unchecked |= {passed: [] for passed in range(self.position + 1, at + 1)}
+            self.unchecked.setdefault(at, []).append((pair["key"], new_value(event)))
+            self.position = at
+
+    def check_event(self, event, previous):
+        """`previous` is the pair of the last event of the same key."""
+        pair = event["kv"]
+        key = brief(pair["key"])
+        # A compaction removes the previous pair, so that may be missing.
+        if "prev_kv" in event:
+            EVENTS.check(event["prev_kv"] == previous, key=key, revision=pair["mod_revision"])
+        if "version" in pair:
+            found = pair["version"], pair["create_revision"]
+            expected = previous.get("version", 0) + 1, previous.get("create_revision", pair["mod_revision"])
+            EVENTS.check(found == expected, key=key, expected=expected, found=found)
+
+    def selects(self, key, value):
+        is_filtered = ("NODELETE" if value is None else "NOPUT") in self.request.get("filters", [])
+        return covers(self.request, key) and not is_filtered
+
+    def check_selection(self):
+        """An event can precede the acknowledgement of its change, and is then compared in a later call."""
+        SELECTION.expect()
+        for at in [at for at in self.unchecked if at in acknowledged]:
+            found = self.unchecked.pop(at)
+            expected = [change for change in acknowledged[at].items() if self.selects(*change)]
+            missing = describe(change for change in expected if change not in found)
+            surplus = describe(change for change in found if found.count(change) > expected.count(change))
+            details = {"missing": missing, "surplus": surplus, "revision": at, "watch": brief(self.request)}
+            SELECTION.check(not missing and not surplus, **details)
+
+
+def subscribe(gateway, requests, asks_for_progress):
+    """Creates a watch for each request, and yields the responses of the first."""
+    watches = [Watch(request) for request in requests]
+    messages = [{"create_request": request | {"watch_id": index}} for index, request in enumerate(requests)]
+    if asks_for_progress:
+        messages.append({"progress_request": {}})
+    for response in gateway.stream("watch", *messages):
+        index = response.get("watch_id", 0)
+        is_refusal = response.get("created") and response.get("canceled")
+        if index == 0 or is_refusal:
+            yield response
+        if index == ALL_WATCHES:
+            for watch in watches:
+                watch.announce(PROGRESS, response)
+        else:
+            watches[index].receive(response)
+        if index > 0:
+            watches[index].check_selection()
