@@ -1,5 +1,9 @@
-"""A client of MariaDB and MySQL on PyMySQL. The transactions and their guarantees are in sql.py."""
+"""A client of MariaDB and MySQL on PyMySQL. The transactions and their guarantees are in sql.py.
 
+The environment may have a login in `DB_USER` and `DB_PASSWORD`. `ISOLATION` can also be `SNAPSHOT`.
+"""
+
+import os
 import socket
 
 import seedbed
@@ -7,6 +11,8 @@ import sql
 from seedbed import Unknown
 
 pymysql = seedbed.driver("pymysql", debian="python3-pymysql", pypi="PyMySQL")
+
+LOGIN = {"user": os.environ.get("DB_USER", "user"), "password": os.environ.get("DB_PASSWORD", "").encode()}
 
 # The numbers of errors, from https://mariadb.com/kb/en/mariadb-error-code-reference/. The driver's begin at 2000.
 LOCK_TIMEOUT, NO_SUCH_INDEX = 1205, 1176
@@ -76,17 +82,28 @@ class MariaDb(sql.Client):
     errors = (pymysql.OperationalError, pymysql.InternalError)
     driver_error = pymysql.Error
     commit_prepared = "XA COMMIT '{}'"
-    dialect, indexes, commands, pools = DIALECT, INDEXES, COMMANDS, POOLS
+    dialect = DIALECT
+    indexes = INDEXES
 
     def connect(self):
         self.sockets.append(socket.create_connection((self.host, 3306)))
         self.sockets[0].setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, True)
         matched_rows = pymysql.constants.CLIENT.FOUND_ROWS
         options = {"autocommit": True, "client_flag": matched_rows, "ssl_disabled": True, "defer_connect": True}
-        connection = pymysql.connect(user="user", database="test", **options)
+        connection = pymysql.connect(database="test", **LOGIN, **options)
         connection.connect(self.sockets[0].dup())
         self.cursor = connection.cursor()
-        self.run(f"SET SESSION TRANSACTION ISOLATION LEVEL {sql.ISOLATION}")
+        if self.isolation == "SNAPSHOT":
+            self.isolation = self.ask_for_snapshots()
+        self.run(f"SET SESSION TRANSACTION ISOLATION LEVEL {self.isolation}")
+
+    def ask_for_snapshots(self):
+        """Returns the weakest level at which this server promises snapshot isolation."""
+        try:
+            self.run("SET SESSION innodb_snapshot_isolation = ON")
+        except sql.Rejected:
+            return "SERIALIZABLE"
+        return "REPEATABLE READ"
 
     def is_corruption(self, error):
         return error.args[0] in CORRUPTIONS
@@ -104,7 +121,7 @@ class MariaDb(sql.Client):
         return sql.Violation if number in VIOLATIONS else sql.Rejected
 
     def begin(self, level, name):
-        if level != sql.ISOLATION:
+        if level != self.isolation:
             self.run(f"SET TRANSACTION ISOLATION LEVEL {level}")
         self.run(f"XA START '{name}'" if name else "BEGIN")
 
@@ -146,6 +163,13 @@ class MariaDb(sql.Client):
         if is_corrupt or any(text == "OK" for *_, text in report):
             sql.INTACT.check(not is_corrupt, report=report)
 
+    def draw_command(self):
+        """One of `COMMANDS`, with names and values from small pools."""
+        choose, draw = self.random.choice, self.random.randrange
+        table, other = self.random.sample(["t0", "t1", "t2"], 2)
+        pools = {name: choose(pool) for name, pool in POOLS.items()}
+        return choose(COMMANDS).format(t=table, u=other, c=choose("abc"), n=draw(40), few=draw(1, 5), **pools)
+
     def command(self):
         """Runs a statement that needs no model. An error is an acceptable reply."""
         return self.attempt(self.draw_command())
@@ -158,7 +182,7 @@ class MariaDb(sql.Client):
             # The next number of a column may go back to one that was taken by no committed row.
             words = self.run(f"SHOW CREATE TABLE {table}")[0][1].split()
             state.append(" ".join(word for word in words if not word.startswith("AUTO_INCREMENT=")))
-            state += sql.lines(table, self.run(f"SELECT * FROM {table} USE INDEX ()"))
+            state += [sql.shorten(f"{table}: {row}") for row in self.run(f"SELECT * FROM {table} USE INDEX ()")]
         return state
 
     def optimize(self):

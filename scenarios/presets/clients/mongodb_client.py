@@ -1,11 +1,13 @@
 """A client of a MongoDB replica set on pymongo 3.11 or later, for the promises that the preset lists.
 
 Seedbed checks the operations of the model. The `Guarantee` objects are the further promises, which this client checks.
-The arguments are the names of the members, and the election timeout in milliseconds.
+The arguments are the names of the members, and the election timeout in milliseconds. The environment may have a login
+in `DB_USER` and `DB_PASSWORD`, and a `WRITE_CONCERN`.
 """
 
 import contextlib
 import functools
+import os
 import sys
 
 import seedbed
@@ -21,6 +23,10 @@ UNIQUE = Guarantee("a unique index has no value twice", needs=["lookup"])
 CHANGES = Guarantee("a change stream delivers each change once, and in order", needs=["changes"])
 
 SERVERS, ELECTION = sys.argv[1].split(","), int(sys.argv[2])
+TIMING = {"electionTimeoutMillis": ELECTION, "heartbeatIntervalMillis": 200}
+PASSWORD = os.environ.get("DB_PASSWORD")
+LOGIN = {"username": os.environ["DB_USER"], "password": PASSWORD} if PASSWORD else {}
+WRITE_CONCERN = os.environ.get("WRITE_CONCERN", "majority")
 
 SECONDARY = pymongo.ReadPreference.SECONDARY_PREFERRED
 ALREADY_INITIALIZED = 23
@@ -39,7 +45,8 @@ def shared_client(host=None):
     """
     topology = {"host": host, "directConnection": True} if host else {"host": SERVERS, "replicaSet": "test"}
     timeouts = {"serverSelectionTimeoutMS": 2000, "connectTimeoutMS": 2000, "socketTimeoutMS": 4000}
-    return pymongo.MongoClient(**topology, **timeouts, w="majority", readConcernLevel="majority")
+    concern = int(WRITE_CONCERN) if WRITE_CONCERN.isdigit() else WRITE_CONCERN
+    return pymongo.MongoClient(**topology, **timeouts, **LOGIN, w=concern, readConcernLevel="majority")
 
 
 class MongoDB(seedbed.Client):
@@ -58,13 +65,16 @@ class MongoDB(seedbed.Client):
 
     def configure(self, *command, **options):
         """A connection that precedes the replica set never supports sessions, so this does not use a shared one."""
-        with pymongo.MongoClient(self.host, directConnection=True) as client:
+        with pymongo.MongoClient(self.host, directConnection=True, **LOGIN) as client:
             client.admin.command(*command, **options)
 
     def initiate(self):
-        settings = {"electionTimeoutMillis": ELECTION, "heartbeatIntervalMillis": 200}
+        if LOGIN:
+            # setup/mongodb_login.py has founded the set, with a provisional configuration.
+            self.reconfigure(SERVERS)
+            return
         try:
-            self.configure("replSetInitiate", {"_id": "test", "members": members(SERVERS), "settings": settings})
+            self.configure("replSetInitiate", {"_id": "test", "members": members(SERVERS), "settings": TIMING})
         except OperationFailure as error:
             if error.code != ALREADY_INITIALIZED:
                 raise
@@ -120,7 +130,7 @@ class MongoDB(seedbed.Client):
 
         try:
             with self.client.start_session(causal_consistency=self.random.random() < 0.5) as session:
-                return session.with_transaction(attempt, ReadConcern("snapshot"), pymongo.WriteConcern("majority"))
+                return session.with_transaction(attempt, ReadConcern("snapshot"), self.client.write_concern)
         except self.errors as error:
             raise (Unknown if may_be_committed else Fail)(error) from error
 
@@ -263,6 +273,7 @@ class MongoDB(seedbed.Client):
         if self.is_closed:
             raise Fail("the attempt has been given up")
         config.pop("term", None)
+        config["settings"].update(TIMING)
         config.update(members=members(names), version=config["version"] + 1)
         self.cluster.admin.command("replSetReconfig", config)
 

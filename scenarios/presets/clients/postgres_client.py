@@ -1,101 +1,62 @@
 """A client of PostgreSQL on psycopg2. The transactions and their guarantees are in sql.py.
 
-If the environment has `STANDBY`, that server is a synchronous standby, which may be promoted.
+If the environment has `STANDBY`, that server is a synchronous standby, which may be promoted. `BALLAST` is a
+number of further rows for the tables of sql.py. The driver takes the login from `PGUSER` and `PGPASSWORD`.
 """
 
 import contextlib
 import os
 import socket
+import time
 
+import postgres_dump
 import seedbed
 import sql
-from seedbed import Unknown
+from postgres_checks import DrawnTables
+from postgres_grammar import Grammar
+from seedbed import Guarantee, Unknown
 
 psycopg2 = seedbed.driver("psycopg2", debian="python3-psycopg2", pypi="psycopg2-binary")
 
+CURSORS = Guarantee("a slow reader gets the rows of its snapshot", needs=["browse"])
+
 STANDBY = os.environ.get("STANDBY")
+BALLAST = int(os.environ.get("BALLAST", "0"))
 
 DIALECT = {"text": "text", "serial": "serial", "share": "FOR SHARE", "upsert": "ON CONFLICT (k) DO UPDATE SET"}
 
 # The indexes of the entries, each with a condition that only it serves. The others come with the constraints.
 INDEXES = {
-    "btree": ("(tag)", "tag BETWEEN {0} AND {1}"),
-    "partial": ("((tag + 1), id) INCLUDE (amount) WHERE id % 3 >= 0", "tag + 1 = {0} + 1 AND id % 3 >= 0"),
-    "hash": ("USING hash ((tag + 2))", "tag + 2 = {0} + 2"),
-    "brin": ("USING brin ((tag + 3)) WITH (pages_per_range = 1)", "tag + 3 BETWEEN {0} + 3 AND {1} + 3"),
-    "gin": ("USING gin ((ARRAY[tag]))", "ARRAY[tag] && ARRAY[{0}, {1}]"),
-    "gist": ("USING gist (int4range(tag, tag + 1))", "int4range(tag, tag + 1) && int4range({0}, {1} + 1)"),
+    "btree": ("(tag $order) $btree_options", "tag BETWEEN {0} AND {1}"),
+    "partial": ("((tag + 1), id) {|@11 INCLUDE (amount)} WHERE id % 3 >= 0", "tag + 1 = {0} + 1 AND id % 3 >= 0"),
+    "hash": ("USING hash ((tag + 2)) $fill", "tag + 2 = {0} + 2"),
+    "brin": ("USING brin ((tag + 3) {|@14 $brin_class}) $brin_options", "tag + 3 BETWEEN {0} + 3 AND {1} + 3"),
+    "gin": ("USING gin ((ARRAY[tag])) $gin_options", "ARRAY[tag] && ARRAY[{0}, {1}]"),
+    "gist": ("USING gist (int4range(tag, tag + 1)) $fill", "int4range(tag, tag + 1) && int4range({0}, {1} + 1)"),
     "primary": (None, "id >= {0}"),
     "unique": (None, "code >= {0}"),
 }
 
-POOLS = {
-    "flag": ["true", "false"],
-    "type": ["int", "bigint", "numeric"],
-    "concurrently": ["", "CONCURRENTLY"],
-    "method": ["btree", "hash", "brin"],
-    "catalog": ["pg_class", "pg_index", "pg_authid"],
-}
-COLUMNS = "(id int PRIMARY KEY, a int, b text)"
-COMMANDS = [
-    f"CREATE TABLE {{t}} {COLUMNS}",
-    f"CREATE TABLE {{t}} {COLUMNS} PARTITION BY RANGE (id)",
-    "CREATE TABLE {t} AS TABLE {u}",
-    "DROP TABLE {t} CASCADE",
-    "TRUNCATE {t} CASCADE",
-    *["INSERT INTO {t} SELECT n, n % 7, repeat(md5(n::text), {few} * {n}) FROM generate_series({n}, {n} * {few}) n"]
-    * 2,
-    "INSERT INTO {t} (id, {c}) VALUES ({n}, {few}) ON CONFLICT (id) DO UPDATE SET {c} = excluded.{c}",
-    "INSERT INTO {t} SELECT * FROM {u} ON CONFLICT DO NOTHING",
-    "UPDATE {t} SET {c} = {n} WHERE id % {few} = 0",
-    "UPDATE {t} SET id = id + 40 WHERE id = {n}",
-    "DELETE FROM {t} WHERE id > {n}",
-    "MERGE INTO {t} USING {u} ON {t}.id = {u}.id WHEN MATCHED THEN DELETE WHEN NOT MATCHED THEN INSERT VALUES ({u}.id)",
-    "COPY {u} TO '/copy'; TRUNCATE {t}; COPY {t} FROM '/copy' (FREEZE {flag})",
-    "BEGIN; SAVEPOINT s; TRUNCATE {t}; ROLLBACK TO s; DELETE FROM {t} WHERE id = {n}; COMMIT",
-    "ALTER TABLE {t} ADD {c} {type} DEFAULT {n}",
-    "ALTER TABLE {t} DROP {c}",
-    "ALTER TABLE {t} ALTER {c} TYPE {type} USING length({c}::text)",
-    "ALTER TABLE {t} RENAME TO {u}",
-    "ALTER TABLE {t} ADD FOREIGN KEY (a) REFERENCES {u} ON DELETE CASCADE",
-    "ALTER TABLE {t} ATTACH PARTITION {u} FOR VALUES FROM (0) TO ({few}00)",
-    "ALTER TABLE {t} DETACH PARTITION {u}",
-    "ALTER TABLE {t} SET UNLOGGED; ALTER TABLE {t} SET LOGGED",
-    "CREATE INDEX {concurrently} {t}_{c} ON {t} USING {method} ({c})",
-    "DROP INDEX {concurrently} {t}_{c}",
-    "REINDEX TABLE {concurrently} {t}",
-    "CLUSTER {t} USING {t}_pkey",
-    "VACUUM (FULL {flag}) {t}",
-    "VACUUM FULL {catalog}",
-    "CREATE MATERIALIZED VIEW v{few} AS SELECT id, {c} FROM {t}",
-    "REFRESH MATERIALIZED VIEW v{few}",
-    "SELECT lo_from_bytea({few}, 'object')",
-    "SELECT lo_put({few}, {n}00, '{n}')",
-    "SELECT lo_unlink({few})",
-    "CREATE ROLE r{few}",
-    "GRANT SELECT ON {t} TO r{few}",
-    "CHECKPOINT",
+# Further changes that keep the sum of the entries, in the notation of the grammar.
+CHANGES = [
+    "UPDATE entries SET note = $long_text WHERE id = $n",
+    "SELECT id FROM entries WHERE id IN ($n, $n) FOR {KEY SHARE|SHARE|NO KEY UPDATE|UPDATE} {|SKIP LOCKED}",
+    "WITH gone AS (DELETE FROM entries WHERE id = $n RETURNING *) INSERT INTO entries TABLE gone",
+    "INSERT INTO entries (id, tag, amount) VALUES ($n, 0, 0) ON CONFLICT (id) DO {NOTHING|UPDATE SET tag = 1}",
 ]
 
-# The definitions and the data that are in no table of ours.
-CATALOG = [
-    "SELECT relname, relkind, relacl::text, relispartition FROM pg_class WHERE relnamespace = 2200",
-    (
-        "SELECT relname, attname, atttypid FROM pg_attribute JOIN pg_class ON attrelid = pg_class.oid "
-        "WHERE relnamespace = 2200 AND attnum > 0"
-    ),
-    "SELECT conname, pg_get_constraintdef(oid) FROM pg_constraint WHERE connamespace = 2200",
-    "SELECT loid, pageno, md5(data) FROM pg_largeobject",
-    "SELECT rolname FROM pg_authid WHERE rolname LIKE 'r_'",
-]
+CHECKABLE_INDEXES = """
+pg_index JOIN pg_class ON pg_class.oid = indexrelid JOIN pg_am ON pg_am.oid = relam
+WHERE relnamespace = 'public'::regnamespace AND amname = 'btree' AND relkind = 'i' AND indisvalid"""
 
 
-class Postgres(sql.Client):
+class Postgres(DrawnTables, sql.Client):
     errors = (psycopg2.OperationalError,)
     driver_error = psycopg2.Error
     may_autocommit = not STANDBY
     commit_prepared = "COMMIT PREPARED '{}'"
-    dialect, indexes, commands, pools = DIALECT, INDEXES, COMMANDS, POOLS
+    dialect = DIALECT
+    indexes = INDEXES
 
     def connect(self):
         self.standby = None
@@ -104,18 +65,26 @@ class Postgres(sql.Client):
         else:
             # The driver chooses the first server that accepts writes.
             self.cursor = self.open(host=f"{STANDBY},{self.host}", target_session_attrs="read-write")
+        self.release = self.cursor.connection.server_version // 10000
 
     def open(self, **address):
         level = sql.ISOLATION.replace(" ", r"\ ")
         options = f"-c default_transaction_isolation={level}" if not STANDBY else ""
-        plain = {"sslmode": "disable", "gssencmode": "disable"}
-        connection = psycopg2.connect(user="postgres", connect_timeout=2, options=options, **plain, **address)
+        plain = {"sslmode": "disable", "gssencmode": "disable", "client_encoding": "UTF8"}
+        connection = psycopg2.connect(dbname="postgres", connect_timeout=2, options=options, **plain, **address)
         connection.autocommit = True
         self.sockets.append(socket.socket(fileno=os.dup(connection.fileno())))
         return connection.cursor()
 
+    def grammar(self, table, columns=None):
+        return Grammar(self.random, self.release, table, columns)
+
+    def draw(self, text, table="entries"):
+        return self.grammar(table).draw(text)
+
     def is_corruption(self, error):
-        return error.pgcode in ("XX001", "XX002")
+        has_lost_a_file = error.pgcode == "58P01" and '"base/' in str(error)
+        return has_lost_a_file or error.pgcode in ("XX001", "XX002")
 
     def classify(self, error):
         """See https://www.postgresql.org/docs/current/errcodes-appendix.html."""
@@ -138,7 +107,13 @@ class Postgres(sql.Client):
         self.run("ROLLBACK")
 
     def prepare(self, name):
-        self.run(f"PREPARE TRANSACTION '{name}'")
+        try:
+            self.run(f"PREPARE TRANSACTION '{name}'")
+        except sql.Rejected as error:
+            if "prepared transactions are disabled" not in str(error):
+                raise
+            Postgres.two_phase = 0
+            raise sql.Conflict(error) from error
 
     def prepared(self):
         return {name for (name,) in self.run("SELECT gid FROM pg_prepared_xacts")}
@@ -146,9 +121,28 @@ class Postgres(sql.Client):
     def create_schema(self):
         super().create_schema()
         self.run("CREATE EXTENSION amcheck")
+        numbers = f"generate_series(1, {BALLAST}) n"
+        self.run(f"INSERT INTO lists SELECT to_hex(n), to_hex(n), repeat('-', 100) FROM {numbers}")
+        self.run(f"INSERT INTO entries (id, tag, amount) SELECT -n, n % {sql.ROWS}, 0 FROM {numbers}")
         for name, (definition, _) in INDEXES.items():
             if definition:
-                self.run(f"CREATE INDEX entries_{name} ON entries {definition}")
+                self.run(self.draw(f"CREATE INDEX entries_{name} ON entries {definition}"))
+        postgres_dump.learn_catalogs(self)
+
+    def update(self, table, change, where):
+        """Each form has its own way to follow a row that another transaction has changed."""
+        forms = [
+            f"UPDATE {table} SET {change} WHERE {where}",
+            f"UPDATE {table} SET {change} FROM generate_series(1, 2) n WHERE {where} AND n = 2",
+        ]
+        if self.release >= 15:
+            forms.append(f"MERGE INTO {table} USING (SELECT) one ON {where} WHEN MATCHED THEN UPDATE SET {change}")
+        self.run(self.random.choice(forms))
+        # An older driver does not count the rows of MERGE.
+        return int(self.cursor.statusmessage.split()[-1])
+
+    def draw_change(self):
+        return self.draw(self.random.choice(CHANGES)) if self.random.random() < 0.3 else super().draw_change()
 
     def select(self, columns, where, index):
         """Reads entries through an index, or without any. The condition determines which index that is."""
@@ -158,17 +152,21 @@ class Postgres(sql.Client):
         return sorted(self.run(f"{settings}SELECT {columns} FROM entries WHERE {where}"), key=repr)
 
     def check_structures(self):
-        # A release before 14 lacks the second function, and an index may vanish meanwhile.
-        with contextlib.suppress(sql.Rejected, sql.Conflict):
-            self.run(
-                "SELECT bt_index_check(indexrelid, true) FROM pg_index JOIN pg_class ON pg_class.oid = indexrelid "
-                "WHERE relnamespace = 2200 AND relam = 403 AND relkind = 'i' AND indisvalid"
-            )
-            # The function reports corruption with an error.
-            sql.INTACT.check(True)
+        self.check_btrees()
+        if self.release < 14:
+            return
         with contextlib.suppress(sql.Rejected, sql.Conflict):
             damage = self.run("SELECT * FROM verify_heapam('entries') UNION ALL SELECT * FROM verify_heapam('lists')")
             sql.INTACT.check(not damage, damage=damage)
+
+    def check_btrees(self, table=None):
+        arguments = "indexrelid, heapallindexed => true" if self.release >= 11 else "indexrelid"
+        restriction = f"AND indrelid = '{table}'::regclass" if table else ""
+        # An index may vanish meanwhile.
+        with contextlib.suppress(sql.Rejected, sql.Conflict):
+            self.run(f"SELECT bt_index_check({arguments}) FROM {CHECKABLE_INDEXES} {restriction}")
+            # The function reports corruption with an error.
+            sql.INTACT.check(True)
 
     @contextlib.contextmanager
     def on_standby(self):
@@ -177,16 +175,42 @@ class Postgres(sql.Client):
         yield
         self.cursor = usual
 
+    def on_any_server(self):
+        return self.on_standby() if STANDBY and self.random.random() < 0.5 else contextlib.nullcontext()
+
     def audit(self):
-        with self.on_standby() if STANDBY and self.random.random() < 0.5 else contextlib.nullcontext():
+        with self.on_any_server():
             return super().audit()
 
-    def command(self):
-        """Runs up to three statements in one transaction. They need no model, and an error is an acceptable reply."""
-        account = self.attempt("; ".join(self.draw_command() for _ in range(self.random.choice([1, 1, 2, 3]))))
-        if self.cursor.connection.get_transaction_status():
-            self.run("ROLLBACK")
-        return account
+    def browse(self):
+        """Reads entries slowly through a cursor, while other sessions change them and remove their old versions."""
+        _, condition = self.random.choice(list(INDEXES.values()))
+        where = condition.format(self.random.randrange(3), sql.TAGS)
+        query = self.draw(f"SELECT {{id|tag|1|id, amount, md5(note)}} FROM entries WHERE {where}")
+        cursor = self.draw("{NO SCROLL|SCROLL} CURSOR {WITH|WITHOUT} HOLD")
+        plan = self.draw("$plan")
+        with self.on_any_server():
+            self.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
+            # This leaves no lock, so the table may be rewritten under the snapshot.
+            expected = self.under_plan(self.draw("$plain_plan"), query)
+            self.linger()
+            found = self.run(self.draw(f"{plan}; DECLARE slow {cursor} FOR {query}; FETCH {{1|5|50}} slow"))
+            if cursor.endswith("WITH HOLD"):
+                self.run("COMMIT; BEGIN")
+            self.linger()
+            found += self.run("FETCH ALL slow")
+            results = {"forward": found}
+            if cursor.startswith("SCROLL"):
+                results["backward"] = self.run("FETCH BACKWARD ALL slow")
+            self.run("CLOSE slow; COMMIT")
+        for direction, rows in results.items():
+            wrong = sql.difference(expected, rows)
+            CURSORS.check(not any(wrong.values()), query=query, cursor=cursor, plan=plan, direction=direction, **wrong)
+        return f"{cursor} FOR {query}"
+
+    def linger(self):
+        if not self.is_final:
+            time.sleep(self.random.choice([0, 0.01, 0.05, 0.4]))
 
     # The dump and the actions.
 
@@ -196,34 +220,38 @@ class Postgres(sql.Client):
                 if self.run("SELECT pg_is_in_recovery()") == [(False,)]:
                     return None
             self.cursor = self.open(host=self.host)
-        state = [line for query in CATALOG for line in sql.lines("catalog", self.run(query))]
-        for (table,) in self.run("SELECT relname FROM pg_class WHERE relnamespace = 2200 AND relkind IN ('r', 'm')"):
-            state += sql.lines(table, self.run(f"SELECT left(t::text, 60), md5(t::text) FROM ONLY {table} t"))
-        return state
+        return postgres_dump.dump(self)
 
-    def draw_table(self):
-        return self.random.choice(["lists", "entries"])
+    def maintain_table(self, *statements, table=None):
+        """Checks the indexes at once, since the next action may build them again, and so hide any damage."""
+        table = table or self.random.choice(["lists", "entries"])
+        self.maintain(*(self.draw(statement, table) for statement in statements))
+        self.check_btrees(table)
 
     def checkpoint(self):
         self.maintain("CHECKPOINT")
 
     def vacuum(self):
-        self.maintain(f"VACUUM {self.random.choice(['', 'FREEZE', 'ANALYZE'])} {self.draw_table()}")
+        self.maintain_table("$vacuum")
 
     def rewrite(self):
-        table = self.draw_table()
-        self.maintain(self.random.choice([f"VACUUM FULL {table}", f"CLUSTER {table} USING {table}_pkey"]))
+        table = self.random.choice(["lists", "entries"])
+        statement = self.random.choice(["VACUUM (FULL {|, FREEZE|, ANALYZE}) $t", f"CLUSTER $t USING {table}_pkey"])
+        self.maintain_table(statement, table=table)
+
+    def alter(self):
+        # Before release 11, a default rewrites the table, which older snapshots then see as empty.
+        column = "ALTER TABLE $t DROP IF EXISTS spare, ADD spare int {|@11 DEFAULT $n}"
+        self.maintain_table(self.random.choice(["$tuning", "$tuning", column]))
 
     def reindex(self):
+        if self.random.random() < 0.5:
+            self.maintain_table("REINDEX TABLE $concurrently $t")
+            return
         name = self.random.choice([name for name, (definition, _) in INDEXES.items() if definition])
         how = self.random.choice(["", "CONCURRENTLY", "CONCURRENTLY"])
-        if self.random.random() < 0.5:
-            self.maintain(f"REINDEX TABLE {how} {self.draw_table()}")
-        else:
-            index = f"entries_{name}"
-            self.maintain(
-                f"DROP INDEX {how} IF EXISTS {index}", f"CREATE INDEX {how} {index} ON entries {INDEXES[name][0]}"
-            )
+        drop = f"DROP INDEX {how} IF EXISTS entries_{name}"
+        self.maintain_table(drop, f"CREATE INDEX {how} entries_{name} ON entries {INDEXES[name][0]}", table="entries")
 
 
 seedbed.serve(Postgres)

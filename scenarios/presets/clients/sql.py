@@ -3,6 +3,7 @@
 The environment has the isolation level in `ISOLATION`, and the fraction of two-phase commits in `TWO_PHASE`.
 """
 
+import collections
 import contextlib
 import os
 import socket
@@ -20,10 +21,14 @@ UNIQUE = Guarantee("a unique column has no duplicates", needs=["audit"])
 REFERENCES = Guarantee("a foreign key refers to a row", needs=["audit"])
 SEQUENCES = Guarantee("a sequence does not return to a committed number", needs=["ticket"])
 PREPARED = Guarantee("a prepared transaction is not lost", needs=[])
+UPSERTS = Guarantee("an upsert either inserts or updates", needs=["txn"])
 INTACT = Guarantee("the server finds no corruption", needs=["audit"])
 
 ISOLATION = os.environ.get("ISOLATION", "SERIALIZABLE")
 TWO_PHASE = float(os.environ.get("TWO_PHASE", "0.2"))
+
+# How often an action is tried if it conflicts with other sessions.
+ATTEMPTS = 4
 
 # The amounts of all entries add up to zero. Those from the id `ROWS` on are reservations, whose tags begin there too.
 ROWS, TAGS = 200, 12
@@ -75,10 +80,15 @@ class Violation(Rejected):
     """A statement would violate a constraint."""
 
 
-def lines(name, rows):
-    """Rows as lines of a dump. A checksum stands for the end of a long one."""
-    texts = (f"{name}: {row}" for row in rows)
-    return [text if len(text) < 200 else f"{text[:200]} {zlib.crc32(text.encode())}" for text in texts]
+def shorten(line):
+    """A checksum stands for the end of a long line of a dump."""
+    return line if len(line) < 200 else f"{line[:200]} {zlib.crc32(line.encode())}"
+
+
+def difference(expected, found):
+    """Some of the rows that only one of two results has, as the details of a failure."""
+    expected, found = collections.Counter(expected), collections.Counter(found)
+    return {"missing": list(expected - found)[:10], "extra": list(found - expected)[:10]}
 
 
 class Client(seedbed.Client):
@@ -86,6 +96,10 @@ class Client(seedbed.Client):
 
     #: Whether a transaction of one statement needs no `BEGIN`.
     may_autocommit = True
+    #: The isolation level of the model's transactions.
+    isolation = ISOLATION
+    #: The fraction of the commits that have two phases.
+    two_phase = TWO_PHASE
 
     def __init__(self, host):
         super().__init__(host)
@@ -118,16 +132,25 @@ class Client(seedbed.Client):
         return statement
 
     def maintain(self, *statements):
-        """Runs the statements of an action. Other actions may get in their way, and an old release may lack them."""
-        try:
-            for statement in statements:
-                self.run(statement)
-        except Rejected as error:
-            raise Fail(error) from error
+        """Runs the statements of an action, and begins again after a deadlock or a lock timeout, as an operator would.
+
+        Other actions may get in their way, and an old release may lack them.
+        """
+        for _ in range(ATTEMPTS):
+            self.recover()
+            try:
+                for statement in statements:
+                    self.run(statement)
+                return
+            except Conflict as error:
+                obstacle = error
+            except Rejected as error:
+                raise Fail(error) from error
+        raise obstacle
 
     def recover(self):
         """Commits the prepared transactions that their sessions have abandoned, since they hold locks."""
-        if TWO_PHASE and not self.has_recovered:
+        if self.two_phase and not self.has_recovered:
             for name in sorted(self.prepared() - coordinated):
                 self.attempt(self.commit_prepared.format(name))
         self.has_recovered = True
@@ -137,12 +160,12 @@ class Client(seedbed.Client):
         if not self.is_final and self.random.random() < 0.6:
             time.sleep(self.random.uniform(0, 0.01))
 
-    def transact(self, work, level=ISOLATION, writes=True):
+    def transact(self, work, level=None, writes=True):
         """Calls `work` in a transaction. Returns its result, or `False` if the transaction was rolled back."""
         is_free = writes and not self.is_final
-        name = f"x{self.random.getrandbits(48)}" if is_free and self.random.random() < TWO_PHASE else None
+        name = f"x{self.random.getrandbits(48)}" if is_free and self.random.random() < self.two_phase else None
         try:
-            self.begin(level, name)
+            self.begin(level or self.isolation, name)
             result = work()
             if name:
                 self.run(f"INSERT INTO tickets (name) VALUES ('{name}')")
@@ -211,14 +234,26 @@ class Client(seedbed.Client):
         where = self.random.choice([f"k = '{key}'", f"copy = '{key}'", f"k >= '{key}' AND k < '{key}0'"])
         if function == "r":
             # In InnoDB, a read with a lock is documented to ignore the snapshot.
-            is_locking = ISOLATION != "REPEATABLE READ" and self.random.random() < 0.06
+            is_locking = self.isolation != "REPEATABLE READ" and self.random.random() < 0.06
             lock = self.random.choice([self.dialect["share"], "FOR UPDATE"]) if is_locking else ""
             rows = self.run(f"SELECT list FROM lists WHERE {where} {lock}")
             return [function, key, [element for (text,) in rows for element in text.split()]]
         change = f"list = CONCAT(lists.list, ' {value}')"
-        if self.random.random() < 0.8 or not self.run(f"UPDATE lists SET {change} WHERE {where}"):
-            self.run(f"INSERT INTO lists VALUES ('{key}', '{key}', '{value}') {self.dialect['upsert']} {change}")
+        if self.random.random() < 0.8 or not self.update("lists", change, where):
+            self.upsert(f"INSERT INTO lists VALUES ('{key}', '{key}', '{value}') {self.dialect['upsert']} {change}")
         return [function, key, value]
+
+    def update(self, table, change, where):
+        """Returns the number of rows that were changed."""
+        return self.run(f"UPDATE {table} SET {change} WHERE {where}")
+
+    def upsert(self, statement):
+        try:
+            self.run(statement)
+        except Violation as error:
+            UPSERTS.check(False, error=str(error))
+            raise Conflict(error) from error
+        UPSERTS.check(True)
 
     # The custom operations.
 
@@ -231,6 +266,9 @@ class Client(seedbed.Client):
         self.recover()
         return self.transact(lambda: [self.change() for _ in range(self.random.randint(1, 4))])
 
+    def draw_change(self):
+        return self.random.choice(CHANGES)
+
     def change(self):
         draw = self.random.randrange
         row, other, amount = self.draw_row(), self.draw_row(), draw(1, 100)
@@ -239,15 +277,15 @@ class Client(seedbed.Client):
         try:
             if draw(3):
                 names = {"row": row, "other": other, "amount": amount, "tag": draw(TAGS), "few": draw(5), "rows": ROWS}
-                self.run(statement := self.random.choice(CHANGES).format(**names, **self.dialect))
+                self.run(statement := self.draw_change().format(**names, **self.dialect))
                 return statement
             # A row either pays an amount, or is deleted and leaves all that it has to the other.
             if draw(4):
-                is_paid = self.run(f"UPDATE entries SET amount = amount - {amount} WHERE id = {row}")
+                is_paid = self.update("entries", f"amount = amount - {amount}", f"id = {row}")
             elif is_paid := self.run(f"SELECT amount FROM entries WHERE id = {row} FOR UPDATE"):
                 [(amount,)] = is_paid
                 self.run(f"DELETE FROM entries WHERE id = {row}")
-            if is_paid and draw(5) and self.run(f"UPDATE entries SET amount = amount + {amount} WHERE id = {other}"):
+            if is_paid and draw(5) and self.update("entries", f"amount = amount + {amount}", f"id = {other}"):
                 return f"moved {amount} from {row} to {other}"
         except Violation:
             pass
@@ -283,7 +321,7 @@ class Client(seedbed.Client):
             low, columns = self.random.randrange(TAGS), self.random.choice(["id, amount", "id", "tag"])
             where = self.indexes[index][1].format(low, low + self.random.randrange(TAGS))
             found, expected = self.select(columns, where, index), self.select(columns, where, index=None)
-            INDEXES.check(found == expected, index=index, where=where, expected=expected, found=found)
+            INDEXES.check(found == expected, index=index, where=where, **difference(expected, found))
         after = self.check_entries()
         REPEATABLE.check(after == before, vanished=before - after, appeared=after - before)
         return f"compared the indexes {', '.join(chosen)}"
@@ -295,12 +333,15 @@ class Client(seedbed.Client):
 
         def work():
             found = self.select("id", self.indexes[index][1].format(tag, tag + 5), index)
-            PREDICATES.check(len(found) <= 1, tag=tag, index=index, found=found)
+            # Each reservation notes the index in which its transaction has found no other.
+            notes = self.run(f"SELECT note FROM entries WHERE tag = {tag}") if len(found) > 1 else []
+            PREDICATES.check(len(found) <= 1, tag=tag, found=found, searched=[note for (note,) in notes])
             self.pause()
             if found:
                 self.run(f"DELETE FROM entries WHERE id = {found[0][0]}")
                 return f"released {tag}"
-            self.run(f"INSERT INTO entries (id, tag, amount) VALUES ({self.random.randrange(ROWS, 2**31)}, {tag}, 0)")
+            row = self.random.randrange(ROWS, 2**31)
+            self.run(f"INSERT INTO entries (id, tag, amount, note) VALUES ({row}, {tag}, 0, '{index}')")
             return f"reserved {tag}"
 
         self.recover()
@@ -329,10 +370,3 @@ class Client(seedbed.Client):
         SEQUENCES.check(found[name] > highest and found[name] not in numbers, number=found[name], highest=highest)
         numbers.add(found[name])
         return found[name]
-
-    def draw_command(self):
-        """One of `commands`, with names and values from small pools."""
-        choose, draw = self.random.choice, self.random.randrange
-        table, other = self.random.sample(["t0", "t1", "t2"], 2)
-        pools = {name: choose(pool) for name, pool in self.pools.items()}
-        return choose(self.commands).format(t=table, u=other, c=choose("abc"), n=draw(40), few=draw(1, 5), **pools)

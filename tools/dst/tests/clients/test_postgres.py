@@ -6,7 +6,7 @@ from unittest import mock
 from real import RealServerTest
 
 BIN = max(Path("/usr/lib/postgresql").glob("*/bin"))
-ACTIONS = ["checkpoint", "vacuum", "rewrite", "reindex"]
+ACTIONS = ["checkpoint", "vacuum", "rewrite", "reindex", "alter"]
 
 
 class Postgres(RealServerTest):
@@ -15,7 +15,9 @@ class Postgres(RealServerTest):
         # The server refuses to run as root, and the distribution's may have the usual port.
         self.directory.chmod(0o777)
         self.enterContext(mock.patch.dict(os.environ, PGPORT="54329", PGUSER="postgres"))
-        self.prepare("initdb", "-D", "primary", "-U", "postgres", "-A", "trust", "--no-locale", "--no-sync")
+        self.prepare(
+            "initdb", "-D", "primary", "-U", "postgres", "-A", "trust", "--no-locale", "-E", "UTF8", "--no-sync"
+        )
 
     def prepare(self, tool, *arguments):
         subprocess.run([BIN / tool, *arguments], cwd=self.directory, user="nobody", check=True, capture_output=True)

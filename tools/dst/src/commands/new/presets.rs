@@ -11,10 +11,11 @@ use toml::{Table, Value};
 
 use super::programs::tomorrow;
 use crate::base::exit::BadScenarios;
-use crate::base::text;
+
 use crate::catalog::presets::presets;
 
-/// The server of MySQL, which the preset `mariadb` can also test.
+/// The servers of MariaDB and of MySQL. The preset `mariadb` can test both.
+const MARIADB: &str = "mariadbd";
 const MYSQL: &str = "mysqld";
 
 /// A scenario that only extends a preset.
@@ -30,54 +31,40 @@ pub(super) fn files(name: &str) -> Result<Vec<(PathBuf, Vec<u8>)>> {
     Ok(load(name)?.draft().source().files().iter().filter_map(file).collect())
 }
 
-/// The text of a scenario that extends a preset on this host.
+/// The text of a scenario that extends a preset. It has no path of this host, so that it can move to another.
 pub(super) fn scenario(name: &str) -> Result<String> {
     let search_path: Vec<PathBuf> = env::split_paths(&env::var_os("PATH").unwrap_or_default()).collect();
-    extension(name, find_server(name, &search_path).as_deref())
+    extension(name, &search_path)
 }
 
-/// Finds the server of a preset that has the paths of Debian, if `PATH` leads to another installation, such as one of
-/// conda. The other presets look their commands up in `PATH` at each run.
-fn find_server(preset: &str, search_path: &[PathBuf]) -> Option<PathBuf> {
-    let names: &[&str] = match preset {
-        "mariadb" => &["mariadbd", MYSQL],
-        "nats" => &["nats-server"],
-        "postgres" | "postgres-standby" => &["postgres"],
-        _ => &[],
-    };
-    let mut candidates = search_path.iter().flat_map(|directory| names.iter().map(|name| directory.join(name)));
-    let found = candidates.find_map(|path| path.canonicalize().ok())?;
-    (!found.starts_with("/usr") || found.starts_with("/usr/local")).then_some(found)
+/// The name of a preset's server on a host with this search path.
+fn server_name<'a>(usual: &'a str, search_path: &[PathBuf]) -> &'a str {
+    if usual != MARIADB {
+        return usual;
+    }
+    let server_in = |directory: &PathBuf| [MARIADB, MYSQL].into_iter().find(|name| directory.join(name).exists());
+    search_path.iter().find_map(server_in).unwrap_or(usual)
 }
 
-/// The text of a scenario that repeats those keys of a preset that a user is likely to change. If there is a `server`,
-/// in a directory such as `bin`, the keys locate its installation.
+/// The text of a scenario that repeats those keys of a preset that a user is likely to change.
 ///
-/// Strings are written as JSON, which is also TOML, and always has one line.
-fn extension(name: &str, server: Option<&Path>) -> Result<String> {
+/// Values are written as JSON, which is also TOML, and always has one line.
+fn extension(name: &str, search_path: &[PathBuf]) -> Result<String> {
     let preset: Table = load(name)?.source().parse()?;
-    let (system, bin) = (&preset["system"], server.and_then(Path::parent));
+    let system = &preset["system"];
     let setting = |key: &str| system.get("settings")?.get(key)?.as_str();
-    let (mut omitted, mut keys) = (String::new(), String::new());
 
-    // Shell lines refer to the server and to its directory by these settings.
-    for (key, path) in [("executable", server), ("bin", bin)] {
-        // A setting is a template, in which a literal brace is doubled.
-        let path = path.map(|path| text::quoted(&path.to_string_lossy()).replace('{', "{{"));
-        keys.extend(
-            setting(key).map(|usual| format!("settings.{key} = {}\n", json!(path.as_deref().unwrap_or(usual)))),
-        );
+    let mut keys = String::new();
+    if let Some(candidates) = system.get("installation") {
+        keys += &format!("installation = {candidates}\n");
+    }
+    // Shell lines refer to the server by this setting.
+    if let Some(usual) = setting("executable") {
+        keys += &format!("settings.executable = {}\n", json!(server_name(usual, search_path)));
     }
     for (role, table) in entries(system, "roles") {
         if let Some(usual) = table.get("command").and_then(Value::as_str).filter(|it| role != "client" && *it != "sh") {
-            let command = server.filter(|_| usual.starts_with('/')).map_or(usual.into(), Path::to_string_lossy);
-            keys += &format!("roles.{role}.command = {}\n", json!(command));
-        }
-        // The installation takes the place of the distribution's directory.
-        let Some(installation) = bin.map(|bin| json!(bin.parent().unwrap_or(bin).to_string_lossy())) else { continue };
-        for (path, _) in entries(table, "files").filter(|(_, entry)| entry.get("host").is_some()) {
-            omitted += &format!(", '-system.roles.{role}.files.{}'", json!(path));
-            keys += &format!("roles.{role}.files.{installation}.host = {installation}\n");
+            keys += &format!("roles.{role}.command = {}\n", json!(server_name(usual, search_path)));
         }
     }
     if let Some(classpath) = setting("classpath") {
@@ -86,12 +73,17 @@ fn extension(name: &str, server: Option<&Path>) -> Result<String> {
             "#roles.server.files.\"/jars\".host = \"lib\" # Mounts the files of another release for the class path.\n";
     }
     if let Some(config) = setting("config") {
-        keys += &format!("settings.config = {} # Further lines for the server's configuration file.\n", json!(config));
+        keys += &format!(
+            "settings.config = {} # Lines of the server's configuration, or {{ include = \"my.conf\" }}.\n",
+            json!(config)
+        );
+    }
+    for key in ["user", "password"] {
+        keys.extend(setting(key).map(|usual| format!("settings.{key} = {}\n", json!(usual))));
     }
 
-    let extends = if omitted.is_empty() { json!(name).to_string() } else { format!("[{}{omitted}]", json!(name)) };
     Ok(format!(
-        "extends = {extends} # `dst new preset {name}` writes out all of it.\n\n\
+        "extends = \"{name}\" # `dst new preset {name}` writes out all of it.\n\n\
          [system] # The release to test. A command is a path, or is looked up in PATH.\n{keys}\n\
          [swarm] # Each run injects a different mix of faults. A [[fault]] adds one of your own.\n\
          #crashes = false\n\n\
@@ -116,16 +108,16 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let bin = directory.path().canonicalize().unwrap();
         let search_path = [bin.join("empty"), bin.clone()];
-        assert_eq!(find_server("mariadb", &search_path), None);
-        for name in [MYSQL, "mariadbd"] {
+        assert_eq!(server_name(MARIADB, &search_path), MARIADB);
+        for name in [MYSQL, MARIADB] {
             fs::write(bin.join(name), "").unwrap();
-            assert_eq!(find_server("mariadb", &search_path), Some(bin.join(name)));
+            assert_eq!(whole("mariadb", &search_path)["system"]["roles"]["server"]["command"].as_str(), Some(name));
         }
     }
 
     /// The whole scenario that is written for a server.
-    fn whole(name: &str, server: Option<&str>) -> Table {
-        let text = extension(name, server.map(Path::new)).unwrap();
+    fn whole(name: &str, search_path: &[PathBuf]) -> Table {
+        let text = extension(name, search_path).unwrap();
         assert!(text.lines().count() <= 15, "{text}");
         let draft = Draft::compose(Source::new("first.toml", &text), Path::new(""), presets());
         Scenario::of(&draft).unwrap_or_else(|error| panic!("{error}")).source().parse().unwrap()
@@ -134,31 +126,10 @@ mod tests {
     #[test]
     fn only_the_date_of_a_preset_changes_for_the_server_of_the_distribution() {
         for name in presets().names() {
-            let (mut preset, mut new) = (load(name).unwrap().source().parse::<Table>().unwrap(), whole(name, None));
+            let (mut preset, mut new) = (load(name).unwrap().source().parse::<Table>().unwrap(), whole(name, &[]));
             let date = |scenario: &mut Table| scenario["run"].as_table_mut().unwrap().remove("date");
             assert_ne!(date(&mut preset), date(&mut new));
             assert_eq!(preset, new);
-        }
-    }
-
-    fn relocated(name: &str, server: &str) -> Table {
-        let scenario = whole(name, Some(server));
-        assert!(!scenario.to_string().contains("\"/usr/"), "{scenario}");
-        scenario
-    }
-
-    #[test]
-    fn a_preset_follows_an_installation_whatever_its_path() {
-        let installation = r#"/my "own" {env}"#;
-        for name in ["postgres", "postgres-standby"] {
-            let system = &relocated(name, &format!("{installation}/bin/postgres"))["system"];
-            assert_eq!(system["settings"]["bin"].as_str(), Some(r#"'/my "own" {{env}/bin'"#));
-            assert_eq!(system["roles"]["server"]["files"][installation]["host"].as_str(), Some(installation));
-        }
-        for (name, server) in [("nats", "nats-server"), ("mariadb", "mariadbd"), ("mariadb", MYSQL)] {
-            let path = format!("{installation}/bin/{server}");
-            let preset = relocated(name, &path);
-            assert_eq!(preset["system"]["roles"]["server"]["command"].as_str(), Some(path.as_str()));
         }
     }
 }

@@ -1,0 +1,178 @@
+"""Tables of PostgreSQL whose columns, indexes and statements are drawn, and the checks of them, which need no model."""
+
+import contextlib
+import re
+
+import sql
+from postgres_types import TYPES
+from seedbed import Fail, Guarantee
+
+PLANS = Guarantee("the result of a query does not depend on its plan", needs=["query"])
+CONSTRAINTS = Guarantee("all rows satisfy the validated constraints", needs=["query"])
+UNCHANGED = Guarantee("a rollback or a reorganization leaves the rows as they were", needs=["reorganize"])
+
+TABLES = ["t0", "t1"]
+SIZES = [3, 60, 60, 200, 200, 600, 2500]
+QUERIES_PER_PLAN = 6
+FEATURE_NOT_SUPPORTED = "0A000"
+
+COLUMNS = """
+SELECT attname, typname FROM pg_attribute JOIN pg_type ON pg_type.oid = atttypid
+WHERE attrelid = to_regclass('{table}') AND length(attname) = 1 ORDER BY attnum"""
+
+# For each constraint of a table, the end of a query for the rows that violate it.
+VIOLATIONS = """
+WITH family AS (
+  SELECT oid, relispartition, concat(CASE relkind WHEN 'r' THEN 'ONLY ' END, relname) AS name FROM pg_class
+  WHERE relname IN ('{table}', 'p0_{table}', 'p1_{table}'))
+SELECT CASE contype
+  WHEN 'c' THEN format('%s WHERE NOT coalesce(%s)', name, pg_get_expr(conbin, conrelid))
+  WHEN 'f' THEN format('%s x WHERE id IS NOT NULL EXCEPT SELECT id FROM %s', name, confrelid::regclass)
+  ELSE (
+    SELECT format('(SELECT min(id) id FROM %s WHERE (%s) IS NOT NULL GROUP BY %2$s HAVING count(*) > 1) x',
+      name, string_agg(attname, ', '))
+    FROM pg_attribute WHERE attrelid = conrelid AND attnum = ANY (conkey)) END
+FROM family JOIN pg_constraint ON conrelid = family.oid
+WHERE convalidated AND (contype IN ('c', 'p', 'u') OR confrelid::regclass::text LIKE 't_')
+UNION ALL
+SELECT format('%s WHERE num_nulls(%s) > 0', name, attname)
+FROM family JOIN pg_attribute ON attrelid = family.oid WHERE attnotnull AND attnum > 0
+UNION ALL
+SELECT format('%s WHERE twice IS DISTINCT FROM id * 2::int8', name)
+FROM family JOIN pg_attribute ON attrelid = family.oid WHERE attname = 'twice'
+UNION ALL
+SELECT format('%s WHERE NOT coalesce(%s)', name, coalesce(pg_get_partition_constraintdef(oid), 'true'))
+FROM family WHERE relispartition"""
+
+
+def without_shortcuts(query):
+    """Hides the conditions from the planner, which then evaluates them for each row of each partition."""
+    return query.replace("/*filter*/", "coalesce")
+
+
+def digest(query):
+    """An expression for the number of rows of a query and their checksum, in any order."""
+    return f"(SELECT concat(count(*), ' rows, checksum ', sum(hashtext(result::text))) FROM ({query}) result)"
+
+
+def abbreviate(statement):
+    """Leaves the middle out of long values, for a report."""
+    return re.sub(r"(\w)\1{40,}", lambda run: f"{run[1]}...({len(run[0])} times)", statement)
+
+
+class DrawnTables:
+    """The part of the client that has the operations `command`, `query` and `reorganize`."""
+
+    def describe(self, table):
+        """The grammar for the present columns of a table, or `None` if it has none."""
+        columns = dict(self.run(COLUMNS.format(table=table)))
+        return self.grammar(table, columns) if columns else None
+
+    def present_tables(self):
+        names = ", ".join(map(repr, TABLES))
+        return [name for (name,) in self.run(f"SELECT relname FROM pg_class WHERE relname IN ({names}) ORDER BY 1")]
+
+    def provide_table(self):
+        """Returns the grammar for any table. The setup creates none, so that each run has other types and indexes."""
+        present = self.present_tables() if self.is_final else []
+        table = self.random.choice(present or TABLES)
+        return self.describe(table) or self.create_table(table)
+
+    def create_table(self, table):
+        grammar = self.grammar(table, {name: self.random.choice(list(TYPES)) for name in "abc"})
+        steps = [grammar.draw("CREATE INDEX $index") for _ in range(3)]
+        # Some indexes are built from the rows, and the others receive them one by one.
+        steps.append(grammar.draw(f"$insert generate_series(0, {self.random.choice(SIZES)}) n"))
+        self.random.shuffle(steps)
+        self.attempt("; ".join([grammar.draw("DROP TABLE IF EXISTS $t CASCADE; $create"), *steps]))
+        return grammar
+
+    def command(self):
+        """Runs statements that need no model. An error is an acceptable reply."""
+        account = self.attempt(self.provide_table().draw("$command"))
+        if self.cursor.connection.get_transaction_status():
+            self.run("ROLLBACK")
+        return abbreviate(account)
+
+    @contextlib.contextmanager
+    def locking(self, tables, mode):
+        """A transaction whose locks precede its snapshot, since TRUNCATE and ALTER TABLE do not preserve older ones."""
+        try:
+            self.run(f"BEGIN ISOLATION LEVEL REPEATABLE READ; LOCK {', '.join(tables)} IN {mode} MODE")
+        except sql.Rejected as error:
+            raise Fail("the table has been dropped") from error
+        yield
+        self.run("COMMIT")
+
+    def query(self):
+        """Changes a table, and then checks the queries and the constraints of all."""
+        self.attempt(self.provide_table().draw("{$write|$write|$vacuum}"))
+        with self.on_any_server():
+            tables = self.present_tables()
+            if not tables:
+                raise Fail("the table has been dropped, or has not reached the standby")
+            with self.locking(tables, "ACCESS SHARE"):
+                for grammar in filter(None, map(self.describe, tables)):
+                    self.check_constraints(grammar, tables)
+                    self.check_plans(grammar)
+        return f"queried {', '.join(tables)}"
+
+    def under_plan(self, plan, query):
+        try:
+            rows = self.run(f"SAVEPOINT plan; {plan}; {query}")
+        except sql.Rejected as error:
+            # For example, the planner can execute a full join only with some conditions.
+            if error.__cause__.pgcode == FEATURE_NOT_SUPPORTED:
+                raise Fail(error) from error
+            raise
+        self.run("ROLLBACK TO plan")
+        return rows
+
+    def check_plans(self, grammar):
+        queries = [grammar.draw("$query") for _ in range(QUERIES_PER_PLAN)]
+        plan = grammar.draw("$plan")
+        # One statement for all queries saves round trips, which cost more than the queries do.
+        batch = f"SELECT {', '.join(map(digest, queries))}"
+        [expected] = self.under_plan(grammar.draw("$plain_plan"), without_shortcuts(batch))
+        [found] = self.under_plan(plan, batch)
+        for query, wanted, got in zip(queries, expected, found, strict=True):
+            evidence = {} if got == wanted else self.investigate(grammar, plan, query)
+            PLANS.check(got == wanted, expected=wanted, found=got, **evidence)
+
+    def investigate(self, grammar, plan, query):
+        """The details of a query whose result depends on its plan."""
+        rows = f"SELECT left(result::text, 60) FROM ({query}) result"
+        expected = self.under_plan(grammar.draw("$plain_plan"), without_shortcuts(rows))
+        found = self.under_plan(plan, rows)
+        steps = [line.strip()[:150] for (line,) in self.under_plan(plan, f"EXPLAIN (COSTS off) {query}")]
+        indexes = self.run("SELECT indexname, indexdef FROM pg_indexes WHERE schemaname = 'public'")
+        used = [definition for name, definition in indexes if name in " ".join(steps).split()]
+        return {"query": abbreviate(query), "plan": steps, "indexes": used, **sql.difference(expected, found)}
+
+    def check_constraints(self, grammar, locked):
+        # A foreign key may refer to a table that was created just before the snapshot, and so is not locked.
+        unlocked = tuple(set(TABLES) - set(locked))
+        searches = [it for (it,) in self.run(VIOLATIONS.format(table=grammar.table)) if not it.endswith(unlocked)]
+        if not searches:
+            return
+        batch = ", ".join(f"ARRAY(SELECT id FROM {search} LIMIT 10)" for search in searches)
+        [results] = self.under_plan(grammar.draw("$plain_plan"), f"SELECT {batch}")
+        for search, ids in zip(searches, results, strict=True):
+            CONSTRAINTS.check(not ids, search=search, ids=ids)
+
+    def reorganize(self):
+        """Compares a table before and after statements that keep its rows, or that are rolled back."""
+        grammar = self.provide_table()
+        statements = grammar.draw("{$reorganization|$reorganization|$*statement; $*write; ROLLBACK TO before}")
+        contents = f"SELECT {digest(f'TABLE {grammar.table}')}"
+        with self.locking([grammar.table], "ACCESS EXCLUSIVE"):
+            if dict(self.run(COLUMNS.format(table=grammar.table))) != grammar.columns:
+                return "the columns have changed"
+            before = self.run(f"SAVEPOINT before; {contents}")
+            try:
+                self.run(f"{statements}; SET CONSTRAINTS ALL IMMEDIATE")
+            except (sql.Rejected, sql.Conflict):
+                self.run("ROLLBACK TO before")
+            after = self.run(contents)
+            UNCHANGED.check(after == before, statements=abbreviate(statements), before=before, after=after)
+        return abbreviate(statements)

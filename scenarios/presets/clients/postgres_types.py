@@ -1,0 +1,100 @@
+"""The data types of PostgreSQL from which columns are drawn. postgres_grammar.py explains the notation."""
+
+
+class Type:
+    """A type that has an order, and so a B-tree."""
+
+    def __init__(self, series, edges, indexes="$scalar_index", condition="$comparison"):
+        #: An expression that makes an ordinary value from the integer `n`.
+        self.series = series
+        #: The extreme values, and those that are equal although they look different.
+        self.edges = edges
+        #: The other indexes that a column can have.
+        self.indexes = indexes
+        #: A condition with the type's own operators.
+        self.condition = condition
+
+
+def integer(bits):
+    return Type(
+        series="n",
+        edges=[0, 1, -1, 2 ** (bits - 1) - 1, -(2 ** (bits - 1))],
+        condition="$c $operator {0|7|32768|-2147483649|4294967296}::int8",
+    )
+
+
+def moment(series, *edges):
+    return Type(
+        series=series,
+        edges=["infinity", "-infinity", "4713-01-01 BC", "1970-01-01", "2000-01-01", "2000-02-29", *edges],
+        condition="$c $operator '{2000-01-02|infinity|-infinity}'::{date|timestamp|timestamptz}",
+    )
+
+
+# The names are those of the catalog `pg_type`.
+TYPES = {
+    "int2": integer(16),
+    "int4": integer(32),
+    "int8": integer(64),
+    "date": moment("date '2000-01-01' + n", "294276-12-31"),
+    "timestamp": moment("date '2000-01-01' + n * interval '1 hour'", "294276-12-31 23:59:59.999999"),
+    "timestamptz": moment("to_timestamp(n * 1e6)", "2000-01-01 14:00+14"),
+    "numeric": Type("n / 4.0", ["NaN", "0", "0.000", "1", "1.00", "-1e-100", "1e100", "9999.9999"]),
+    "float4": Type("n / 4.0", ["NaN", "Infinity", "-Infinity", "0", "-0", "1e-37", "3.4e38"]),
+    "float8": Type("n / 3.0", ["NaN", "-NaN", "Infinity", "-Infinity", "0", "-0", "1e-307", "1.7e308"]),
+    "interval": Type("n * interval '6 hours'", ["0", "1 mon", "30 days", "720:00", "1 day -24:00", "-178000000 years"]),
+    "timetz": Type("timetz '00:00+00' + n * interval '1 min'", ["00:00+15", "24:00-15", "12:00+00", "13:00+01"]),
+    "uuid": Type("md5(n::text)", ["0" * 32, "f" * 32, "8" + "0" * 31]),
+    "bool": Type(
+        series="n % 2 = 0",
+        edges=["true", "false"],
+        indexes="hash ($c)",
+        condition="{$c|NOT $c|$c IS {|NOT} {TRUE|FALSE|UNKNOWN}}",
+    ),
+    "text": Type(
+        series="repeat(md5(n::text), 1 + n % 5)",
+        edges=["", " ", "a", "a ", "A", "ab", "%", "\u00e9", "\U0010ffff", "a" * 127, "a" * 2100],
+        indexes="{hash ($c)|brin ($c) $brin_options|btree ($c text_pattern_ops)|btree (lower($c))}",
+        condition="{$c {|NOT} {LIKE|ILIKE} '{|a|c4|_}{|%}'|$c ~ '^{a|c4}'|lower($c) = $value|@11 $c ^@ '{|a|c}'}",
+    ),
+    "bpchar": Type(
+        series="n",
+        edges=["", " ", "a", "a  ", " a", "1 "],
+        indexes="{hash ($c)|brin ($c) $brin_options|btree ($c bpchar_pattern_ops)}",
+    ),
+    "bytea": Type(
+        series="int4send(n)",
+        edges=["", r"\x00", r"\x0000", r"\xff", "a" * 2100],
+        indexes="{hash ($c)|brin ($c {|@14 bytea_bloom_ops}) $brin_options}",
+    ),
+    "inet": Type(
+        series="inet '10.0.0.0' + n * 50",
+        edges=["0.0.0.0/0", "10.0.0.0/8", "10.0.0.1/8", "10.0.0.0/24", "255.255.255.255", "::/0", "::ffff:10.0.0.1"],
+        indexes="{$scalar_index|gist ($c inet_ops) $gist_options}",
+        condition="$c {<<|<<=|>>|>>=|&&} $value",
+    ),
+    "int4range": Type(
+        series="int4range(n, n + n % 9)",
+        edges=["empty", "(,)", "(,0)", "[0,)", "[0,0]", "[-2147483648,2147483647)"],
+        indexes="{hash ($c)|brin ($c) $brin_options|gist ($c) $gist_options}",
+        condition="$c {{&&|@>|<@|<<|>>|&<|&>} $value|@> $n}",
+    ),
+    "_int4": Type(
+        series="ARRAY[n, n % 3, n % 10]",
+        edges=["{}", "{NULL}", "{1}", "{1,1}", "{1,NULL}", "{{1,2},{0,1}}", "[0:0]={1}"],
+        indexes="{hash ($c)|gin ($c) $gin_options|gin ($c) $gin_options}",
+        condition="$c {&&|@>|<@} $value",
+    ),
+    "jsonb": Type(
+        series="jsonb_build_object('a', n % 3, 'b', ARRAY[n])",
+        edges=["null", "{}", "[]", "1", "1.0", '"a"', '["a", []]', '{"a": 1}', '{"a": null}', '{"b": []}'],
+        indexes="{hash ($c)|gin ($c) $gin_options|gin ($c jsonb_path_ops) $gin_options}",
+        condition="$c {@> $value|? '{a|b|}'|?& ARRAY[{|'a'|'a', 'b'}]::text[]|@12 @@ '$.a == {1|null}'}",
+    ),
+    "tsvector": Type(
+        series="concat('a', n % 3, ':1A b', n, ':2')",
+        edges=["", "a", "a:1A", "a:16383 b:1", "a1 b1"],
+        indexes="{gin ($c) $gin_options|gist ($c) $gist_options}",
+        condition="$c @@ '{|!}{a|a1}{|:*|:A|:B} {|{&|<->} {|!}b{1|:*}}'::tsquery",
+    ),
+}

@@ -1,0 +1,57 @@
+"""Writes /mongod.conf from the files that the arguments name. A later file overrides the options of an earlier one.
+
+MongoDB reads only one file, and refuses an option that it has twice. An option whose value is `null` is removed. If the
+environment has a `DB_PASSWORD`, the members require a login, also of each other.
+"""
+
+import os
+import re
+import sys
+
+OPTION = re.compile(r"(?P<indent> *)(?P<name>[\w.]+) *:(?P<value>(?:\s.*)?)")
+PARAMETER = "setParameter."
+
+
+def read(path):
+    """The options of a file in the block style of YAML, by their full names, such as `storage.dbPath`."""
+    options = {}
+    sections = {}
+    name = None
+    with open(path) as file:
+        lines = [line.rstrip() for line in file if line.strip() and not line.lstrip().startswith(("#", "---"))]
+    for line in lines:
+        if option := OPTION.fullmatch(line):
+            depth = len(option["indent"])
+            sections = {outer: it for outer, it in sections.items() if outer < depth} | {depth: option["name"]}
+            name = ".".join(sections.values())
+            options[name] = "" if option["value"].lstrip().startswith("#") else option["value"]
+        elif name:
+            # The value continues, for example as a list.
+            options[name] += f"\n  {line}"
+        else:
+            sys.exit(f"{path}: this is not an option in the block style of YAML: {line}")
+    return {name: value for name, value in options.items() if value}
+
+
+def write(path, options):
+    """The parameters are the one section whose entries cannot be written with their full names."""
+    lines = [f"{name}:{value}\n" for name, value in options.items() if value.strip() != "null"]
+    with open(path, "w") as file:
+        file.writelines(line for line in lines if not line.startswith(PARAMETER))
+        file.write("setParameter:\n")
+        file.writelines(f"  {line.removeprefix(PARAMETER)}" for line in lines if line.startswith(PARAMETER))
+
+
+def main():
+    options = {}
+    for path in sys.argv[1:]:
+        options |= read(path)
+    if os.environ.get("DB_PASSWORD"):
+        with open("/mongod.key", "w") as file:
+            file.write("SharedByTheSimulatedMembers")
+        os.chmod("/mongod.key", 0o600)
+        options["security.keyFile"] = " /mongod.key"
+    write("/mongod.conf", options)
+
+
+main()
