@@ -1,8 +1,7 @@
 """A client of JetStream on nats-py, for the promises of https://docs.nats.io/nats-concepts/jetstream.
 
 Seedbed checks the messages of the stream `log`. The `Guarantee` objects are the further promises, which this client
-checks. The arguments are the names of the servers, the retention policy of the stream `jobs`, and whether the run is
-strict, which the preset explains.
+checks. The arguments are the names of the servers, and the retention policy of the stream `jobs`.
 """
 
 import asyncio
@@ -10,6 +9,7 @@ import concurrent.futures
 import contextlib
 import functools
 import json
+import os
 import sys
 import threading
 import time
@@ -21,15 +21,16 @@ from seedbed import Fail, Guarantee, Reply
 nats = seedbed.driver("nats", pypi="nats-py")
 js_errors = nats.js.errors
 
-SERVERS, RETENTION, IS_STRICT = sys.argv[1].split(","), sys.argv[2], sys.argv[3] == "true"
+SERVERS = sys.argv[1].split(",")
+RETENTION = sys.argv[2]
+LOGIN = {"user": os.environ.get("NATS_USER") or None, "password": os.environ.get("NATS_PASSWORD") or None}
 
 STREAMS = Guarantee("no stream is lost with its messages")
+NUMBERED = Guarantee("an acknowledgement has a sequence number", needs=["add"])
 SEQUENCES = Guarantee("a message keeps the sequence number of its acknowledgement", needs=["read"])
 DEDUPLICATION = Guarantee("a message id is stored once", needs=["read", "duplicate"])
 DELIVERIES = Guarantee("a consumer skips no message", needs=["consume"])
-ACKS = None
-if IS_STRICT:
-    ACKS = Guarantee("a message is not delivered after its confirmed acknowledgement", needs=["consume"])
+ACKS = Guarantee("a message is not delivered after its confirmed acknowledgement", needs=["consume"])
 UPDATES = Guarantee("an update of a key succeeds only on its latest revision", needs=["update"])
 REMOVALS = Guarantee("deletions and purges remove their messages for good, and no others", needs=["remove"])
 
@@ -77,7 +78,8 @@ class JetStream(seedbed.Client):
     @blocking
     async def connect(self):
         self.connection = nats.NATS()
-        await self.connection.connect(self.host, error_cb=ignore, max_reconnect_attempts=1, reconnect_time_wait=0.1)
+        options = {"error_cb": ignore, "max_reconnect_attempts": 1, "reconnect_time_wait": 0.1}
+        await self.connection.connect(self.host, **LOGIN, **options)
         self.js = self.connection.jetstream()
 
     def close(self):
@@ -122,7 +124,8 @@ class JetStream(seedbed.Client):
         while True:
             with contextlib.suppress(TimeoutError, js_errors.NoStreamResponseError):
                 ack = await self.js.publish(f"log.{key}", value.encode(), 0.7, headers={"Nats-Msg-Id": value[:8]})
-                if ack.seq or IS_STRICT:
+                NUMBERED.check(ack.seq, is_duplicate=ack.duplicate)
+                if ack.seq:
                     sequences[value[:8]] = ack.seq
                     return Reply(revision=ack.seq)
             await asyncio.sleep(0.2)
@@ -158,7 +161,8 @@ class JetStream(seedbed.Client):
         if sequences:
             name, sequence = self.random.choice(list(sequences.items()))
             ack = await self.js.publish("log.again", headers={"Nats-Msg-Id": name})
-            if ack.seq or IS_STRICT:
+            NUMBERED.check(ack.seq, is_duplicate=ack.duplicate)
+            if ack.seq:
                 DEDUPLICATION.check(ack.duplicate and ack.seq == sequence, id=name, first=sequence, second=ack)
             return name
 
@@ -188,8 +192,7 @@ class JetStream(seedbed.Client):
         return f"published {sequence}, received {[message.metadata.sequence.stream for message in messages]}"
 
     async def work(self, message, fetched):
-        if ACKS:
-            ACKS.check(done_jobs.get(message.data, fetched) >= fetched, message=message.metadata)
+        ACKS.check(done_jobs.get(message.data, fetched) >= fetched, message=message.metadata)
         if self.is_final or self.random.random() < 0.8:
             open_jobs.pop(message.data, None)
             await message.ack_sync()
@@ -205,12 +208,15 @@ class JetStream(seedbed.Client):
             old = (await store.get(key)).revision
         except js_errors.KeyNotFoundError:
             old = 0
+        earlier = updates[key].copy()
         try:
             new = await store.update(key, self.token().encode(), last=old)
         except js_errors.KeyWrongLastSequenceError:
             return f"{key} is no longer at {old}"
         rivals = [other for other in updates[key] if other.start < new and old < other.stop]
-        UPDATES.check(old < new and not rivals, key=key, expected=old, revision=new, rivals=rivals)
+        are_concurrent = bool(rivals) and not any(rival in earlier for rival in rivals)
+        details = {"key": key, "expected": old, "revision": new, "rivals": rivals, "are_concurrent": are_concurrent}
+        UPDATES.check(old < new and not rivals, **details)
         updates[key].append(range(old, new))
         return f"{key} from {old} to {new}"
 
@@ -266,7 +272,7 @@ class JetStream(seedbed.Client):
             reply = await method(*arguments, **options)
         except (js_errors.APIError, js_errors.NoStreamResponseError) as error:
             reply = error
-        return f"{method.__name__} {subject} {number} {options}: {type(reply).__name__}"
+        return f"{method.__name__} {stream} {subject} {number} {options}: {type(reply).__name__}"
 
     # The dump and the actions.
 

@@ -1,0 +1,97 @@
+"""What a client can ask any server of Redis or Valkey, whatever that is a part of."""
+
+import os
+import re
+import time
+
+import redis_dump
+import seedbed
+
+redis = seedbed.driver("redis", debian="python3-redis", pypi="redis")
+
+PASSWORD = os.environ.get("REDIS_PASSWORD")
+LOGIN = {"username": os.environ.get("REDIS_USER"), "password": PASSWORD} if PASSWORD else {}
+
+# The words in the server's own description of each command, and none if it lacks the command. All sessions share them.
+documented: dict[str, set[str]] = {}
+
+
+class Session(seedbed.Client):
+    errors = (redis.RedisError, redis.exceptions.RedisClusterException)
+
+    def connect(self):
+        self.is_closed = False
+        self.drivers = {}
+        self.server = self.driver(self.host)
+
+    def driver(self, host, database=0, is_raw=False):
+        """Connects on demand. It does not retry, as newer drivers would, since a write could then be applied twice."""
+        purpose = (host, database, is_raw)
+        if purpose not in self.drivers:
+            never = redis.retry.Retry(redis.backoff.NoBackoff(), 0)
+            options = {"decode_responses": True, "encoding": "latin-1", "redis_connect_func": self.greet}
+            self.drivers[purpose] = redis.Redis(host, db=database, retry=never, **LOGIN, **options)
+            if is_raw:
+                self.drivers[purpose].response_callbacks.clear()
+        return self.drivers[purpose]
+
+    def greet(self, link):
+        """Keeps the driver from connecting again after `close`, which would lose a WATCH."""
+        if self.is_closed:
+            raise redis.ConnectionError("the session has ended")
+        link.on_connect()
+
+    def close(self):
+        self.is_closed = True
+        for driver in list(self.drivers.values()):
+            driver.connection_pool.disconnect()
+
+    def ask(self, database, *command):
+        """Returns the reply to a command as the server has sent it."""
+        return self.driver(self.host, database, is_raw=True).execute_command(*command)
+
+    def is_supported(self, name, options=frozenset()):
+        """Whether the release has a command with these options. Those before 7.0 do not tell their options."""
+        if name not in documented:
+            try:
+                description = self.ask(0, "COMMAND", "DOCS", name)
+            except redis.ResponseError:
+                return self.ask(0, "COMMAND", "INFO", name) != [None]
+            documented[name] = set(re.findall(r"['|](\w+)'", str(description).upper()))
+        return documented[name] >= {name, *options}
+
+    def used_databases(self):
+        # Unlike INFO, this fails while the server loads its data.
+        self.ask(0, "DBSIZE")
+        return [int(number) for number in re.findall(r"db(\d+):", self.ask(0, "INFO", "keyspace"))]
+
+    def dump(self):
+        return redis_dump.dump(self)
+
+    def rewrite(self):
+        self.in_background(self.server.bgrewriteaof, "aof_last_bgrewrite_status")
+
+    def save(self):
+        self.in_background(self.server.bgsave, "rdb_last_bgsave_status")
+
+    def in_background(self, begin, status):
+        """Begins a job unless it is under way, and waits for its end."""
+        try:
+            begin()
+        except redis.ResponseError as error:
+            if "already in progress" not in str(error):
+                raise
+        # Other jobs may keep the server busy. It has one child at a time, and this job has the present or the next one.
+        report = self.server.info()
+        last_fork = report["total_forks"] + 1
+        while is_busy(report) and report["total_forks"] <= last_fork:
+            time.sleep(0.25)
+            report = self.server.info()
+        if report[status] != "ok":
+            raise seedbed.Unknown(f"{status} is {report[status]}")
+
+
+def is_busy(persistence):
+    """Whether a server is loading its files or writing new ones, according to `INFO persistence`."""
+    jobs = ["loading", "rdb_bgsave_in_progress", "aof_rewrite_in_progress", "aof_rewrite_scheduled"]
+    return any(persistence[job] for job in jobs)
