@@ -46,6 +46,7 @@ jobs:
           - corners
           - software_sweeps
           - programs_presets
+          - programs_gates
           - programs_clients
           - programs_lint
           - programs_go

@@ -1,6 +1,9 @@
-//! The presets pass on the servers that only conda-forge provides, and repeat exactly.
+//! The presets pass on the servers that only conda-forge provides, and work as gates.
 
-use super::{Dst, keep_isolation_levels};
+use toml::{Table, toml};
+
+use super::published::{assert_finds, with_release};
+use super::{Dst, key, omit};
 
 const FLAGS: &str = "--seeds 4 --strict --verify";
 
@@ -15,8 +18,72 @@ fn mongodb_passes() {
 #[ignore = "needs MySQL: .ci/run programs_presets"]
 fn mysql_passes_with_the_preset_for_mariadb() {
     let dst = Dst::in_scratch();
-    let mut preset = dst.scenario("mariadb");
-    // As in MariaDB, repeatable read is not snapshot isolation.
-    keep_isolation_levels(&mut preset, &["SERIALIZABLE", "READ COMMITTED"]);
-    dst.sweep(&preset, FLAGS).expect(0);
+    dst.sweep(&dst.scenario("mariadb"), FLAGS).expect(0);
+}
+
+#[test]
+#[ignore = "needs RabbitMQ: .ci/run programs_presets"]
+fn rabbitmq_passes() {
+    let dst = Dst::in_scratch();
+    dst.sweep(&dst.scenario("rabbitmq"), &format!("{FLAGS} --timeout 10m")).expect(0);
+}
+
+/// A short run of a preset with these lines of configuration, and without generated faults.
+fn configured(dst: &Dst, name: &str, config: &str) -> Table {
+    let mut preset = dst.scenario(name);
+    omit(&mut preset, "swarm");
+    *key(&mut preset, "system.settings.config") = config.into();
+    *key(&mut preset, "run.main") = "1s".into();
+    preset
+}
+
+#[test]
+#[ignore = "needs Debian's servers: .ci/run programs_gates"]
+fn gates_work_with_a_login() {
+    let redis = "user app on >secret ~* &* +@all";
+    let nats = "accounts { APP { jetstream: enabled, users: [{ user: app, password: secret }] } }";
+    let dst = Dst::in_scratch();
+    for (name, config) in [
+        ("etcd", ""),
+        ("mariadb", ""),
+        ("nats", nats),
+        ("postgres-standby", ""),
+        ("redis-cluster", redis),
+        ("redis-sentinel", redis),
+        ("zookeeper", ""),
+    ] {
+        let mut preset = configured(&dst, name, config);
+        *key(&mut preset, "system.settings.user") = "app".into();
+        *key(&mut preset, "system.settings.password") = "secret".into();
+        let summary = dst.sweep(&preset, "--seeds 1 --timeout 10m").json();
+        assert_eq!(summary["passed"], 1, "{name}: {summary}");
+    }
+}
+
+#[test]
+#[ignore = "needs Debian's servers: .ci/run programs_gates"]
+fn gates_fail_without_syncs_despite_their_known_failures() {
+    let dst = Dst::in_scratch();
+    for (name, config) in [
+        ("mariadb", "innodb_flush_log_at_trx_commit = 0\nskip_log_bin"),
+        ("postgres", "synchronous_commit = off"),
+        ("redis", "appendfsync no"),
+    ] {
+        let mut preset = configured(&dst, name, config);
+        *key(&mut preset, "run.max_down") = "all".into();
+        preset.extend(toml! { fault = [{ at = "900ms", "for" = "10ms", "do" = { crash = "server" } }] });
+        assert_finds(&dst, &preset, 20, &["linearizable", "isolation", "always"]);
+    }
+}
+
+#[test]
+#[ignore = "needs two releases of etcd: .ci/run programs_gates"]
+fn gates_upgrade_etcd() {
+    let dst = with_release("OLD_ETCD");
+    let mut preset = dst.scenario("etcd");
+    *key(&mut preset, "system.roles.server.count") = 3.into();
+    *key(&mut preset, "system.roles.server.versions.next") = "/usr/bin/etcd".into();
+    *key(&mut preset, "swarm.upgrade.version") = "next".into();
+    let summary = dst.sweep(&preset, "--seeds 2").expect(0).json();
+    assert_eq!(summary["scenarios"][0]["releases"].as_array().unwrap().len(), 2, "{summary}");
 }

@@ -1,6 +1,6 @@
 //! The rows of "Reproducing published failures" in the book.
 
-use std::{env, fs};
+use std::env;
 
 use toml::{Table, toml};
 
@@ -35,7 +35,12 @@ const CONTROLS: [&str; 8] = [
 fn limits_are_found_shrunk_and_explained() {
     for (name, signature, causes) in LIMITS {
         let dst = Dst::in_repository();
-        let swept = dst.sweep(&dst.failing_scenario(name), "--seeds 40 --fail-fast --jobs 1");
+        let mut scenario = dst.failing_scenario(name);
+        // A preset excuses what its manual documents.
+        if !name.contains('/') {
+            omit(&mut scenario, "expect.known");
+        }
+        let swept = dst.sweep(&scenario, "--seeds 40 --fail-fast --jobs 1");
         let cpu_seconds = swept.json()["cpu_seconds"].take();
         let seed = swept.first_failure()["seed"].take();
         println!("{name}: found with seed {seed} in {cpu_seconds} CPU seconds");
@@ -58,14 +63,14 @@ fn controls_pass() {
 }
 
 /// Prefers an old release, whose directory `.ci/run` has put into a variable.
-fn with_release(variable: &str) -> Dst {
+pub(super) fn with_release(variable: &str) -> Dst {
     Dst::in_repository().preferring(env::var_os(variable).unwrap_or_else(|| panic!("{variable} is not set")))
 }
 
 /// Requires a failure whose signature begins with one of these among the first seeds of a scenario. The search ends at
 /// the first one, so a generous number costs nothing, and another build of the server does not break the test.
 #[track_caller]
-fn assert_finds(dst: &Dst, scenario: &Table, seeds: u64, wanted: &[&str]) {
+pub(super) fn assert_finds(dst: &Dst, scenario: &Table, seeds: u64, wanted: &[&str]) {
     let mut others = Vec::new();
     let mut first = 0;
     while first < seeds {
@@ -143,8 +148,11 @@ fn bugs_of_postgres_are_absent_from_a_later_release() {
     assert_finds_nothing(&packaged, &postgres_bug(&packaged), 8);
 }
 
+/// Takes `REPEATABLE READ` for snapshot isolation, which is more than the manual promises and the preset demands.
 fn mariadb_bug(dst: &Dst) -> Table {
-    dense_preset(dst, "mariadb", "REPEATABLE READ", "1s")
+    let mut preset = dense_preset(dst, "mariadb", "REPEATABLE READ", "1s");
+    key(&mut preset, "system.settings.isolation.one_of")[0]["level"] = "strong-snapshot-isolation".into();
+    preset
 }
 
 #[test]
@@ -163,31 +171,15 @@ fn bugs_of_mariadb_are_absent_with_snapshot_isolation() {
     assert_finds_nothing(&dst, &preset, 4);
 }
 
-/// Requires a signature from a preset as it ships, with one of the seeds that had it in a sweep.
-///
-/// Another build of a package, or another path to it, changes the timing of a run, but not its settings and faults. So
-/// one of several seeds usually still fails. If none does, sweep the preset, and record the new seeds.
-#[track_caller]
-fn assert_recorded(dst: &Dst, preset: &str, signature: &str, seeds: &[u64]) {
-    let scenario = dst.scenario(preset);
-    let file = dst.file("recorded.toml");
-    fs::write(&file, scenario.to_string()).unwrap();
-    let fails = |seed: &&u64| {
-        let run = dst.run(&format!("replay {file} {seed} --json")).json();
-        run["signature"].as_str().is_some_and(|found| found.starts_with(signature))
-    };
-    let seed = seeds.iter().find(fails).unwrap_or_else(|| panic!("no recorded seed of {preset} has `{signature}`"));
-    println!("{preset}: seed {seed} has `{signature}`");
-}
-
 #[test]
-#[ignore = "needs etcd, MariaDB and an old PostgreSQL: .ci/run programs_bugs"]
-fn bugs_are_found_by_the_presets_as_they_ship() {
+#[ignore = "needs etcd and an old PostgreSQL: .ci/run programs_bugs"]
+fn bugs_are_found_by_the_presets_without_their_known_failures() {
     let debian = Dst::in_scratch().preferring("/usr/bin");
-    assert_recorded(&debian, "etcd", "watch:duplicate", &[600_005, 600_016, 600_019, 600_032, 600_039]);
-    assert_recorded(&debian, "etcd", "linearizable", &[600_211, 600_162, 600_299, 600_347, 600_358, 600_420, 600_462]);
-    assert_recorded(&debian, "etcd", "always:a progress notification", &[600_147, 600_251, 600_337]);
-    assert_recorded(&debian, "mariadb", "isolation:G-single", &[700_011, 700_023, 700_080, 700_087, 700_089]);
+    let mut etcd = debian.scenario("etcd");
+    omit(&mut etcd, "expect.known");
+    assert_finds(&debian, &etcd, 100, &["always:a progress notification"]);
+    assert_finds(&debian, &etcd, 400, &["watch:duplicate"]);
+
     let old = with_release("OLD_POSTGRES");
-    assert_recorded(&old, "postgres", "isolation:G2-item", &[3, 15, 16, 17, 18, 28, 34, 57, 73, 76, 117, 119, 120]);
+    assert_finds(&old, &old.scenario("postgres"), 200, &["isolation:G2-item"]);
 }

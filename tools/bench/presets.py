@@ -1,0 +1,53 @@
+#!/usr/bin/env python3
+"""Sweeps a preset, and prints the operations that succeed before the heal and the faults, per CPU second.
+
+Usage: presets.py DST PRESET FLAG...
+
+PRESET is a name or an absolute path, and the flags are those of `dst sweep`. To compare two builds, run both at once.
+"""
+
+import json
+import subprocess
+import sys
+import tempfile
+
+# The counter `during.RULE` has the operations that succeed during a fault, and this harmless one lasts until the heal.
+SCENARIO = """
+extends = {preset}
+expect.sweep."during.main".min = 1
+
+[[fault]]
+name = "main"
+at = "0s"
+do.clock = {{ nodes = "client-0", drift_ppm = 1 }}
+"""
+
+
+def sweep(dst, preset, flags):
+    with tempfile.NamedTemporaryFile("w", suffix=".toml") as scenario:
+        scenario.write(SCENARIO.format(preset=json.dumps(preset)))
+        scenario.flush()
+        ended = subprocess.run([dst, "sweep", scenario.name, "--jobs=1", "--json", *flags], stdout=subprocess.PIPE)
+    return json.loads(ended.stdout.splitlines()[-1])
+
+
+def main():
+    dst, preset, *flags = sys.argv[1:]
+    summary = sweep(dst, preset, flags)
+    seconds = summary["cpu_seconds"]
+    counters = summary["counters"]
+    injections = sum(count for name, count in counters.items() if name.startswith("rule.swarm-"))
+    faults = injections - counters.get("action", 0)
+    actions = [it for it in summary["scenarios"][0]["obligations"] if it["kind"] == "action"]
+
+    print(f"{summary['runs']} runs in {seconds:.0f} CPU s")
+    print(f"per CPU s: {counters['during.main'] / seconds:.1f} operations, {faults / seconds:.2f} faults")
+    print(f"{sum(it['effects'] for it in actions)} of {sum(it['attempts'] for it in actions)} actions completed")
+    for failure in summary["failures"]:
+        print(f"{failure['count']} runs with {failure['signature']}, such as seed {failure['seed']}")
+    for known in summary["scenarios"][0].get("known_bugs", []):
+        print(f"{known['runs']} runs with a known bug: {known['bug']['description']}")
+
+
+if __name__ == "__main__":
+    main()
