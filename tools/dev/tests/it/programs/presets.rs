@@ -33,7 +33,8 @@ fn configured(dst: &Dst, name: &str, config: &str) -> Table {
     let mut preset = dst.scenario(name);
     omit(&mut preset, "swarm");
     *key(&mut preset, "system.settings.config") = config.into();
-    *key(&mut preset, "run.main") = "1s".into();
+    *key(&mut preset, "run.main") = "1100ms".into();
+    *key(&mut preset, "run.max_down") = "all".into();
     preset
 }
 
@@ -70,7 +71,6 @@ fn gates_fail_without_syncs_despite_their_known_failures() {
         ("redis", "appendfsync no"),
     ] {
         let mut preset = configured(&dst, name, config);
-        *key(&mut preset, "run.max_down") = "all".into();
         preset.extend(toml! { fault = [{ at = "900ms", "for" = "10ms", "do" = { crash = "server" } }] });
         assert_finds(&dst, &preset, 20, &["linearizable", "isolation", "always"]);
     }
