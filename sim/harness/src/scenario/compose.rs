@@ -110,7 +110,7 @@ impl Composer<'_> {
         }
     }
 
-    /// Replaces `include = PATH` by `include = [PATH, TEXT]` in the entries of `files` and `settings`, also within draws.
+    /// Replaces `include = PATH` by `include = [PATH, TEXT]` in the entries of `files` and `settings`, also in draws.
     fn include(&mut self, directory: &Path, value: &mut Value, is_entry: bool) -> Result<()> {
         if let Value::Array(array) = value {
             return array.iter_mut().try_for_each(|element| self.include(directory, element.get_mut(), is_entry));

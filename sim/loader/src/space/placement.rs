@@ -71,8 +71,8 @@ impl AddressSpace {
         self.find_dense(request).map_or_else(|| self.find(len), Ok)
     }
 
-    /// The first free range among the dense addresses, if the request is for ordinary memory and fits. A stack keeps the
-    /// unused page below it, which catches its overflow.
+    /// The first free range among the dense addresses, if the request is for ordinary memory and fits. A stack keeps
+    /// the unused page below it, which catches its overflow.
     fn find_dense(&self, request: MapRequest) -> Option<Range<usize>> {
         let MapRequest { len, protection, flags, .. } = request;
         let is_ordinary = flags & (MAP_ANONYMOUS | MAP_STACK) == MAP_ANONYMOUS && protection == PROT_READ | PROT_WRITE;
