@@ -5,7 +5,8 @@ use std::process::Command;
 
 fn main() {
     println!("cargo::rerun-if-changed=guest");
-    let (out, target) = (var("OUT_DIR").unwrap(), var("TARGET").unwrap());
+    let out = var("OUT_DIR").unwrap();
+    let target = var("TARGET").unwrap();
     let library = ["--crate-type=cdylib", "-Cstrip=symbols", "-Clink-arg=-nostartfiles", "-Clink-arg=-Wl,-z,norelro"];
     let tables = ["-Cforce-unwind-tables=yes", "-Cforce-frame-pointers=yes"];
     let object = [&["--crate-type=lib", "--emit=obj", "-Ccodegen-units=1"][..], &tables].concat();

@@ -81,12 +81,15 @@ fn with_server<R: Send + 'static>(
     };
     let run = simulate(1, move |sim| {
         let result = Rc::new(RefCell::new(None));
-        let (out, params) = (result.clone(), Rc::new(params));
+        let out = result.clone();
+        let params = Rc::new(params);
         sim.node_in_role("server", "server-0", move || {
-            let (out, params) = (out.clone(), params.clone());
+            let out = out.clone();
+            let params = params.clone();
             async move {
                 let started = |replica: &Replica<Store>| {
-                    let (out, replica) = (out.clone(), replica.clone());
+                    let out = out.clone();
+                    let replica = replica.clone();
                     task::spawn(async move {
                         leads(&replica).await;
                         *out.borrow_mut() = Some(script(replica).await);

@@ -39,7 +39,8 @@ pub fn set(all: &[Operation<SetOp, SetRet>], finals: &[u64]) -> Violations {
 
 /// As [`set`], with a function that shows times.
 pub(crate) fn check_set(all: &[Operation<SetOp, SetRet>], finals: &[u64], time: &dyn Fn(u64) -> String) -> Violations {
-    let (mut added, mut violations) = (set_additions(all), Violations::default());
+    let mut added = set_additions(all);
+    let mut violations = Violations::default();
     for (_, at, found) in set_reads(all) {
         for element in found {
             match added.get_mut(element) {
@@ -64,7 +65,9 @@ pub(crate) fn check_set(all: &[Operation<SetOp, SetRet>], finals: &[u64], time: 
             };
             let writes = all.iter().filter(is_lost).map(Invocation::of).collect();
             let details = Some(Box::new(Details::Lost(Missed { writes, by: Invocation::of(read) })));
-            let (read, known, count) = (time(at), time(*known), lost.len());
+            let read = time(at);
+            let known = time(*known);
+            let count = lost.len();
             let text = format!(
                 "set: the final read at {read} lacks {first}, which was in the set at {known}; {count} lost in all"
             );
@@ -93,7 +96,8 @@ pub(crate) fn check_counter(
     budget: u64,
     time: &dyn Fn(u64) -> String,
 ) -> Findings {
-    let (mut additions, mut reads) = (Vec::from_iter(counter_additions(all)), Vec::from_iter(counter_reads(all)));
+    let mut additions = Vec::from_iter(counter_additions(all));
+    let mut reads = Vec::from_iter(counter_reads(all));
     sort::ascending(&mut additions);
     sort::by_key(&mut reads, |(_, at, _)| *at);
     // The sums of the additions that may take effect between two times.
@@ -101,7 +105,8 @@ pub(crate) fn check_counter(
         let open = additions.iter().filter(|(invoked, done, _)| *done >= from && *invoked < to);
         Sums::of(&Vec::from_iter(open.map(|(.., by)| *by)), budget)
     };
-    let (mut begun, mut waiting) = (Sums::new(additions.len(), budget), additions.iter().peekable());
+    let mut begun = Sums::new(additions.len(), budget);
+    let mut waiting = additions.iter().peekable();
     let mut findings = Findings::default();
     for &(invoked, at, found) in &reads {
         while let Some((.., by)) = waiting.next_if(|(invoked, ..)| *invoked < at) {
@@ -181,7 +186,8 @@ pub(crate) fn set_additions(all: &[Operation<SetOp, SetRet>]) -> BTreeMap<i64, (
         let (SetOp::Add { value }, Outcome::Ok { .. } | Outcome::Unknown) = (&one.op, &one.outcome) else { continue };
         let at = one.outcome.ok_at().unwrap_or(NEVER);
         let (from, to) = added.entry(*value).or_insert((one.invoked, at));
-        (*from, *to) = (one.invoked.min(*from), at.min(*to));
+        *from = one.invoked.min(*from);
+        *to = at.min(*to);
     }
     added
 }

@@ -181,7 +181,8 @@ impl<'a> Judge<'a> {
         }
         sort::by_key(&mut shown, |(at, ..)| *at);
 
-        let (mut contents, mut offsets) = (Contents::new(), BTreeMap::new());
+        let mut contents = Contents::new();
+        let mut offsets = BTreeMap::new();
         for (at, key, offset, msg) in shown {
             let (other, since) = *contents.entry((key, offset)).or_insert((msg, at));
             let first = *offsets.entry((key, msg)).or_insert(offset);
@@ -204,7 +205,8 @@ impl<'a> Judge<'a> {
     }
 
     fn order_of_sends(&mut self) {
-        let (mut sends, mut last_offsets) = (Vec::from_iter(sends(self.history)), BTreeMap::new());
+        let mut sends = Vec::from_iter(sends(self.history));
+        let mut last_offsets = BTreeMap::new();
         sort::by_key(&mut sends, |sent| sent.at);
         for Sent { key, offset, process, at, .. } in sends {
             if let Some(earlier) = last_offsets.insert((process, key), offset).filter(|earlier| *earlier > offset) {
@@ -215,7 +217,8 @@ impl<'a> Judge<'a> {
     }
 
     fn order_of_poll(&mut self, &Batch { key, from, messages, at, .. }: &Batch<'_>, contents: &Contents<'_>) {
-        let (mut expected, time) = (contents.range((key, from)..=(key, i64::MAX)), self.time);
+        let mut expected = contents.range((key, from)..=(key, i64::MAX));
+        let time = self.time;
         let poll = || format!("the poll at {} from offset {from}", time(at));
         for (offset, _) in messages {
             match expected.next() {
@@ -257,12 +260,15 @@ impl<'a> Judge<'a> {
             BTreeSet::from_iter(all.iter().flat_map(|it| it.messages.iter().map(|(_, msg)| (it.key, *msg))))
         };
         let (finals, others): (Vec<_>, Vec<_>) = batches(self.history).partition(|it| is_final(it.invoked));
-        let (kept, seen, mut undecided) = (polled(&finals), polled(&others), None);
+        let kept = polled(&finals);
+        let seen = polled(&others);
+        let mut undecided = None;
         for Sent { key, offset, msg, at, .. } in sends(self.history).filter(|it| !kept.contains(&(it.key, it.msg))) {
             let lacks =
                 |it: &&Batch<'_>| it.key == key && it.from <= offset && it.invoked > at && it.messages.is_empty();
             if let Some(poll) = finals.iter().find(lacks) {
-                let (sent, end) = ((self.time)(at), (self.time)(poll.at));
+                let sent = (self.time)(at);
+                let end = (self.time)(poll.at);
                 let text = format!(
                     "the message {msg} was given offset {offset} at {sent}, but no final poll returned it, and the one \
                      at {end} was empty"

@@ -61,7 +61,9 @@ pub fn check<O, R>(history: &[Operation<O, R>], access: impl Fn(&O, &R) -> Optio
 fn check_completed(mut by_end: Vec<Completed>) -> Violations {
     sort::by_key(&mut by_end, |one| (one.at, one.index));
     // The highest index of the first operations to end, by their number.
-    let (mut highest, mut taken, mut violations) = (vec![0], BTreeSet::new(), Violations::default());
+    let mut highest = vec![0];
+    let mut taken = BTreeSet::new();
+    let mut violations = Violations::default();
     for (nth, &Completed { invoked, at, index, is_read }) in by_end.iter().enumerate() {
         let seen = highest[by_end[..nth].partition_point(|earlier| earlier.at < invoked)];
         highest.push(highest[nth].max(index));

@@ -28,7 +28,9 @@ pub fn unique<O, R: Debug + Ord>(history: &[Operation<O, R>]) -> Violations {
     let mut returned = BTreeMap::new();
     let repeated = completed(history).filter_map(|(_, at, id)| {
         let other = returned.insert(id, at)?;
-        let (id, first, second) = (format!("{id:?}"), seconds(at.min(other)), seconds(at.max(other)));
+        let id = format!("{id:?}");
+        let first = seconds(at.min(other));
+        let second = seconds(at.max(other));
         Some(
             Violation::new(format!("the id {id:.400} was returned at {first}, and again at {second}"))
                 .at(at.max(other))

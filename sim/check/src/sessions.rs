@@ -133,7 +133,8 @@ fn check_bound(mut accesses: Vec<Timed<'_>>, bound_ns: u64) -> Violations {
     let mut due: BTreeMap<&str, Writes> = BTreeMap::new();
     let mut stale = Violations::default();
     for Timed { invoked, ended, access, .. } in &accesses {
-        let (key, done) = (&keys[access.key], done.get_mut(access.key).expect("its writes were noted"));
+        let key = &keys[access.key];
+        let done = done.get_mut(access.key).expect("its writes were noted");
         let due = due.entry(access.key).or_default();
         while let Some((_, number)) = done.pop_if(|(at, _)| *at + bound_ns < *invoked) {
             due.insert(number);
@@ -390,7 +391,8 @@ mod tests {
         let all = || 0..history.len();
         let ended = |at: usize| matches!(history[at].outcome, Outcome::Ok { .. });
         let before = |one: usize, other: usize| {
-            let (one_op, other_op) = (&history[one], &history[other]);
+            let one_op = &history[one];
+            let other_op = &history[other];
             one < other && ended(one) && one_op.process == other_op.process && one_op.op.key == other_op.op.key
         };
         let is_read = |at: usize| value(at).is_none() && ended(at);

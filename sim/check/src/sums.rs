@@ -30,7 +30,8 @@ impl Sums {
         if let [(least, _), .., (_, most)] = self.ranges[..]
             && self.ranges.len() > self.limit
         {
-            (self.ranges, self.is_exact) = (vec![(least, most)], false);
+            self.ranges = vec![(least, most)];
+            self.is_exact = false;
         }
     }
 
@@ -45,7 +46,8 @@ mod tests {
 
     #[test]
     fn beyond_the_budget_only_the_bounds_remain() {
-        let (exact, bounded) = (Sums::of(&[10, -3], 100), Sums::of(&[10, -3], 4));
+        let exact = Sums::of(&[10, -3], 100);
+        let bounded = Sums::of(&[10, -3], 4);
         assert_eq!(Vec::from_iter((-9..20).filter(|sum| exact.contains(*sum))), [-3, 0, 7, 10]);
         assert!((-9..20).filter(|sum| bounded.contains(*sum)).eq(-3..=10));
         assert!(exact.is_exact && !bounded.is_exact);

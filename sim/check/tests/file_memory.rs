@@ -7,7 +7,8 @@ const OPERATIONS: u64 = 100_000;
 #[test]
 fn an_operation_of_a_register_costs_less_than_a_kilobyte() {
     let event = |n: u64| {
-        let (kind, f) = (["invoke", "ok"][n as usize % 2], ["write", "read"][n as usize / 2 % 2]);
+        let kind = ["invoke", "ok"][n as usize % 2];
+        let f = ["write", "read"][n as usize / 2 % 2];
         format!("{{:index {n}, :time 1{n:09}, :type :{kind}, :process 0, :f :{f}, :value {}}}\n", n / 4)
     };
     let history = History::parse(&(0..2 * OPERATIONS).map(event).collect::<String>()).unwrap();

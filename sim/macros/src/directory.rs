@@ -22,7 +22,8 @@ const ADDED: &str = "added_since_the_build";
 pub(crate) fn expand(input: TokenStream, source: &Path, package: &Path) -> Result<TokenStream> {
     let (directory, systems, options) = arguments.parse2(input)?;
     let (home, files) = find(&directory.value(), source, package).map_err(|why| Error::new(directory.span(), why))?;
-    let (seedbed, seeds) = (options.seedbed(), options.seeds());
+    let seedbed = options.seedbed();
+    let seeds = options.seeds();
     let tests = files.iter().zip(names(&files)).map(|(file, name)| {
         let path = Path::new(&directory.value()).join(file).display().to_string();
         quote! {
@@ -119,7 +120,8 @@ fn walk(directory: &Path, below: &Path, files: &mut BTreeSet<String>) -> io::Res
 }
 
 fn relative(to: &Path, from: &Path) -> io::Result<PathBuf> {
-    let (to, from) = (to.canonicalize()?, from.canonicalize()?);
+    let to = to.canonicalize()?;
+    let from = from.canonicalize()?;
     let shared = to.components().zip(from.components()).take_while(|(to, from)| to == from).count();
     Ok(from.components().skip(shared).map(|_| Component::ParentDir).chain(to.components().skip(shared)).collect())
 }

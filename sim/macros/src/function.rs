@@ -15,9 +15,12 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> Result<TokenStr
     check(&function, &options)?;
 
     let ItemFn { attrs, vis, sig, block, .. } = &function;
-    let (name, seedbed, seeds) = (&sig.ident, options.seedbed(), options.seeds());
+    let name = &sig.ident;
+    let seedbed = options.seedbed();
+    let seeds = options.seeds();
     let has = |attribute| attrs.iter().any(|each| each.path().is_ident(attribute));
-    let (is_ignored, should_panic) = (has("ignore"), has("should_panic"));
+    let is_ignored = has("ignore");
+    let should_panic = has("should_panic");
     let attributes = quote!(#seedbed::private::TestAttributes { is_ignored: #is_ignored, should_panic: #should_panic });
     let world = options.get("world").unwrap_or_else(|| quote!(#seedbed::Simulation::builder()));
     // With these spans, the compiler reports a wrong type where it is written.

@@ -39,7 +39,8 @@ pub fn trap_system_calls() -> bool {
     } else {
         libraries
     };
-    let (start, len) = (exempt.start, exempt.len());
+    let start = exempt.start;
+    let len = exempt.len();
     // SAFETY: the kernel only compares addresses with the range, and the selector is null, so it accesses no memory.
     len > 0 && unsafe { libc::prctl(PR_SET_SYSCALL_USER_DISPATCH, PR_SYS_DISPATCH_ON, start, len, 0usize) } == 0
 }

@@ -15,7 +15,8 @@ fn resident() -> u64 {
 #[test]
 fn holes_take_no_memory() {
     let run = simulate(1, |sim| {
-        let (before, done) = (resident(), Rc::new(Cell::new(false)));
+        let before = resident();
+        let done = Rc::new(Cell::new(false));
         let end = done.clone();
         let node = sim.node("a", move || {
             let done = end.clone();

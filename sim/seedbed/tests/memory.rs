@@ -72,8 +72,8 @@ fn a_thousand_crashes_of_a_program_leave_nothing() {
 #[test]
 fn nor_do_those_of_several_processes_with_fixed_addresses() {
     let _alone = ALONE.lock();
-    let (directory, source) =
-        (tempfile::tempdir().unwrap(), "int fork(), pause(); int main() { fork(); fork(); pause(); }");
+    let directory = tempfile::tempdir().unwrap();
+    let source = "int fork(), pause(); int main() { fork(); fork(); pause(); }";
     std::fs::write(directory.path().join("main.c"), source).unwrap();
     assert!(Command::new("cc").args(["-no-pie", "main.c"]).current_dir(&directory).status().unwrap().success());
     crash_a_thousand_times(Program::new("/bin/sh").args(["-c", "/app/a.out; exit"]).mount(directory.path(), "/app"));

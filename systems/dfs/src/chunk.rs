@@ -135,7 +135,8 @@ impl Chunk {
     /// Freezes the chunk, until this time at least. True when it is frozen; otherwise the master tries again after more
     /// heartbeats.
     pub fn freeze(&mut self, at: &At, handle: Handle, until: Duration, servers: &Servers) -> bool {
-        let (now, was_held) = (at.now, at.now < self.hold);
+        let now = at.now;
+        let was_held = at.now < self.hold;
         self.hold_until(at, handle, until);
         if self.lease(now).is_some() {
             return false;

@@ -206,7 +206,8 @@ impl ChunkServer {
     /// Whether a replica is certainly not stale.
     fn may_read(&self, handle: Handle) -> bool {
         let now = time::now();
-        let (was_confirmed, is_expired) = (self.confirmed.borrow().contains(&handle), self.serves_until.get() <= now);
+        let was_confirmed = self.confirmed.borrow().contains(&handle);
+        let is_expired = self.serves_until.get() <= now;
         let leads = self.leases.borrow().get(&handle).is_some_and(|until| now < *until);
         sometimes!(
             was_confirmed && is_expired && !leads,
@@ -274,7 +275,8 @@ impl ChunkServer {
 
     /// Sends heartbeats to the master, and follows its instructions.
     async fn report(self: Rc<Self>) {
-        let (mut number, mut since) = (self.incarnation << 32, 0);
+        let mut number = self.incarnation << 32;
+        let mut since = 0;
         let all = group::home().nodes();
         let nth = all.iter().position(|node| *node == self.me).unwrap_or(0);
         loop {

@@ -243,7 +243,8 @@ impl Client {
     ///
     /// `NotFound`; [`OpError::Failed`] after `within`.
     pub async fn read(&mut self, path: &str, offset: u64, len: usize, within: Duration) -> Result<Bytes, Error> {
-        let (deadline, mut bytes) = (time::now() + within, Vec::with_capacity(len));
+        let deadline = time::now() + within;
+        let mut bytes = Vec::with_capacity(len);
         while bytes.len() < len {
             let (nth, from, most) = self.place(offset + bytes.len() as u64, len - bytes.len());
             let (piece, _) = self.read_chunk(path, nth, from, most, deadline).await?;
@@ -331,7 +332,8 @@ impl Client {
     ///
     /// Each [`Error`] but `TooLong`. After an error of the second chunk, the first one is written.
     pub async fn write(&mut self, path: &str, offset: u64, bytes: &[u8], within: Duration) -> Result<(), Error> {
-        let (deadline, mut done) = (time::now() + within, 0);
+        let deadline = time::now() + within;
+        let mut done = 0;
         while done < bytes.len() {
             let (nth, from, len) = self.place(offset + done as u64, bytes.len() - done);
             let piece = Bytes::copy_from_slice(&bytes[done..done + len as usize]);
@@ -352,7 +354,8 @@ impl Client {
     ///
     /// Each [`Error`]. After an error that is not of the name, the record may be there.
     pub async fn append(&mut self, path: &str, record: &[u8], within: Duration) -> Result<u64, Error> {
-        let (deadline, chunk) = (time::now() + within, self.params.chunk_bytes);
+        let deadline = time::now() + within;
+        let chunk = self.params.chunk_bytes;
         if len_of(record.len()) > chunk / 4 {
             return Err(Error::TooLong(record.len()));
         }
@@ -361,7 +364,8 @@ impl Client {
             None => self.stat(path, within).await?.ok_or(NameError::NotFound)?.saturating_sub(1),
         };
         // An attempt may leave the record in a chunk that is then full: the copy in the next one has the same id.
-        let (id, mut was_tried) = (self.requests.next_id(), false);
+        let id = self.requests.next_id();
+        let mut was_tried = false;
         loop {
             self.last.insert(path.to_owned(), nth);
             match self.mutate(id, (path, nth), None, Bytes::copy_from_slice(record), deadline).await {
@@ -382,7 +386,8 @@ impl Client {
     /// As [`Client::read`].
     pub async fn records(&mut self, path: &str, within: Duration) -> Result<Vec<Record>, Error> {
         let deadline = time::now() + within;
-        let (chunks, chunk) = (self.stat(path, within).await?.ok_or(NameError::NotFound)?, self.params.chunk_bytes);
+        let chunks = self.stat(path, within).await?.ok_or(NameError::NotFound)?;
+        let chunk = self.params.chunk_bytes;
         let mut all = Vec::new();
         for nth in 0..chunks {
             let (bytes, _) = self.read_chunk(path, nth, 0, chunk, deadline).await?;
@@ -421,7 +426,9 @@ impl Client {
         data: Bytes,
         deadline: Instant,
     ) -> Result<Mutated, Error> {
-        let (backoff, mut must_prepare, mut is_sent) = (self.mutations.clone(), false, false);
+        let backoff = self.mutations.clone();
+        let mut must_prepare = false;
+        let mut is_sent = false;
         let mutated = backoff.retry(deadline, PAUSE, async |attempt| {
             let located = match must_prepare {
                 true => self.prepare(path, nth, deadline).await,

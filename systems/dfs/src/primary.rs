@@ -107,7 +107,8 @@ impl ChunkServer {
 
     /// Acquires or extends the lease, unless more than half of it is left.
     async fn acquire_lease(self: &Rc<Self>, handle: Handle, primary: &mut Primary) -> Result<(), Reply> {
-        let (sent, lease) = (time::now(), drift_adjusted(self.params.policy().lease));
+        let sent = time::now();
+        let lease = drift_adjusted(self.params.policy().lease);
         let until = self.end_of(handle);
         let leads = primary.version > 0 && (sent < until || planted!("dfs.writes-after-its-lease"));
         sometimes!(primary.version > 0 && !leads, "dfs: a primary finds its lease expired");
@@ -185,7 +186,8 @@ impl ChunkServer {
         let options = CallOptions::timeout(ATTEMPTS * attempt).retry(attempt);
         let mut tasks = Tasks::default();
         for &(member, incarnation) in members {
-            let (this, request) = (self.clone(), request(incarnation));
+            let this = self.clone();
+            let request = request(incarnation);
             tasks.spawn(async move {
                 if member == this.me {
                     return (member, this.execute(request).await);

@@ -65,19 +65,22 @@ pub async fn boot(params: Rc<Params>) {
 impl Server {
     /// Opens the journal, and again whenever it has failed.
     async fn keep_open(self: Rc<Self>) {
-        let (mut backoff, mut attempt) = (BACKOFF.0, 0);
+        let mut backoff = BACKOFF.0;
+        let mut attempt = 0;
         loop {
             attempt += 1;
             observe!(Recovering { attempt });
             match recovery::open(&self.params).await {
                 Ok(open) => {
-                    let (open, recovered) = (Rc::new(open), time::now());
+                    let open = Rc::new(open);
+                    let recovered = time::now();
                     *self.open.borrow_mut() = Some(open);
                     self.failed.notified().await;
                     self.stop_compaction().await;
                     if recovered.elapsed() > BACKOFF.1 {
                         reachable!("journal: the backoff begins anew after a healthy period");
-                        (backoff, attempt) = (BACKOFF.0, 0);
+                        backoff = BACKOFF.0;
+                        attempt = 0;
                     }
                 }
                 Err(error) => {
@@ -231,7 +234,8 @@ impl Server {
 impl Open {
     /// Moves what is durable by now into the state.
     fn apply(&self) {
-        let (durable, mut state) = (self.store.wal().durable(), self.state.borrow_mut());
+        let durable = self.store.wal().durable();
+        let mut state = self.state.borrow_mut();
         let mut pending = self.pending.borrow_mut();
         let ready = pending.partition_point(|(index, _)| *index <= durable);
         for (index, record) in pending.drain(..ready) {

@@ -90,7 +90,8 @@ impl Client {
         anywhere: bool,
         deadline: Instant,
     ) -> Result<StoreRet, OpError> {
-        let (mut from, mut all) = (from, Vec::new());
+        let mut from = from;
+        let mut all = Vec::new();
         while all.len() < limit {
             match self.query(Query::Scan(from.clone(), to.clone(), 1), anywhere, deadline).await {
                 Ok(StoreRet::Pairs(pairs)) if !pairs.is_empty() => {

@@ -298,7 +298,8 @@ mod tests {
 
     #[test]
     fn the_digest_is_that_of_the_contents() {
-        let (mut one, mut other) = (store(), store());
+        let mut one = store();
+        let mut other = store();
         put(&mut one, "a", "1");
         put(&mut one, "b", "2");
         put(&mut other, "b", "1");

@@ -54,7 +54,8 @@ pub fn output_of(output: &str, nth: u32) -> String {
 pub(super) async fn rename_outputs(params: Rc<Params>, replica: Replica<Scheduler>) {
     let files = Rc::new(params.dfs.clone());
     let work = async || {
-        let (mut client, mut cleaned) = (Client::new(&files), time::now());
+        let mut client = Client::new(&files);
+        let mut cleaned = time::now();
         loop {
             time::sleep(POLL).await;
             if time::now() > cleaned + CLEANING {

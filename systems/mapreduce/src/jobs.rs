@@ -168,7 +168,8 @@ impl Job for Join {
     }
 
     fn sample(&self) -> Option<String> {
-        let (id, number) = (rand::below(20), rand::below(100));
+        let id = rand::below(20);
+        let number = rand::below(100);
         Some(if rand::chance(0.3) {
             format!("customer {id} name-{number}")
         } else {

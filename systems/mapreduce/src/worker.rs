@@ -159,7 +159,8 @@ impl Worker {
         }
         let mapped = job::partition(&*job, pairs, work.reduces);
         intermediate::write(attempt, &mapped).await.map_err(|_| Failed(None))?;
-        let (job, task) = (attempt.task.job, attempt.task.nth);
+        let job = attempt.task.job;
+        let task = attempt.task.nth;
         match split.hosts.contains(&self.me) {
             true => observe!(MappedLocally { job, task }),
             false => observe!(Mapped { job, task }),
@@ -192,7 +193,9 @@ impl Worker {
         sometimes!(outputs.is_err(), "mapreduce: the query for map outputs times out");
         let Ok(Answer::Outputs(outputs)) = outputs else { return Err(Failed(None)) };
         // A worker that has timed out is not asked again: each further request would cost a timeout.
-        let (mut pairs, mut is_whole, mut silent) = (Vec::new(), true, Set::new());
+        let mut pairs = Vec::new();
+        let mut is_whole = true;
+        let mut silent = Set::new();
         for (nth, output) in (0..).zip(outputs) {
             let Some((number, worker)) = output else {
                 is_whole = false;

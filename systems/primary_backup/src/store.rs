@@ -98,7 +98,8 @@ mod tests {
 
     #[test]
     fn the_digest_tells_orders_apart() {
-        let (mut ab, mut ba) = (Store::default(), Store::default());
+        let mut ab = Store::default();
+        let mut ba = Store::default();
         ab.apply(&append(3, 1, "a"));
         ab.apply(&append(4, 1, "b"));
         ba.apply(&append(4, 1, "b"));

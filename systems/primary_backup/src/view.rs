@@ -137,7 +137,8 @@ impl Core {
         let acknowledges = is_current_primary && !self.acked;
         self.acked |= acknowledges;
         // A delayed declaration does not count: the backup may have crashed since.
-        let (declares, is_alive) = (is_current_primary && ready && !self.ready, self.is_alive(server, now));
+        let declares = is_current_primary && ready && !self.ready;
+        let is_alive = self.is_alive(server, now);
         sometimes!(declares && !is_alive, "pb: a declaration of readiness comes too late");
         self.ready |= declares && is_alive;
         self.decide(now);

@@ -31,7 +31,8 @@ impl Node {
     pub(super) async fn ask_all(&self, nodes: &[NodeId], request: &Request) -> Vec<(NodeId, Option<Reply>)> {
         let mut tasks = Tasks::default();
         for &other in nodes {
-            let (node, request) = (self.clone(), request.clone());
+            let node = self.clone();
+            let request = request.clone();
             tasks.spawn(async move { (other, node.ask(other, &request).await) });
         }
         tasks.join().await

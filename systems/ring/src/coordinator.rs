@@ -77,7 +77,8 @@ impl Node {
     /// Executes a client's write. No reply if it was executed before: then the client does not wait
     /// for this one.
     pub(super) async fn put(&self, key: &str, id: RequestId, write: &Write, as_hint: bool) -> Option<Reply> {
-        let (rings, fenced) = (self.view.rings(), self.fenced());
+        let rings = self.view.rings();
+        let fenced = self.fenced();
         let partition = rings.layout.partition_of(key);
         let owners = rings.writers(partition);
         // A node that is draining or has left takes no hints.

@@ -84,7 +84,8 @@ impl Node {
             let (suspected, since) = suspects.entry(node).or_insert((member, time::now()));
             if *suspected != member && !planted!("ring.old-suspicion-counts") {
                 reachable!("ring: a node is suspected again in a later incarnation");
-                (*suspected, *since) = (member, time::now());
+                *suspected = member;
+                *since = time::now();
             }
             if since.elapsed() >= self.params.suspicion_timeout.duration() {
                 reachable!("ring: a suspicion times out");
@@ -130,7 +131,8 @@ impl Node {
         if !merged.has_view_of(&self.view.members()) {
             self.or_restart(self.store.save_members(merged).await)?;
         }
-        let (before, was_member) = (self.view.members(), self.status() < Status::Draining);
+        let before = self.view.members();
+        let was_member = self.status() < Status::Draining;
         self.view.change(|all| all.merge(theirs));
         let now = self.view.members().get(self.me)?;
         self.refute();

@@ -32,7 +32,8 @@ impl Node {
             }
             for partition in self.hinted_partitions().collect::<Vec<_>>() {
                 let entries = self.store.within(self.span(partition), batch());
-                let (rings, mut have_it) = (self.view.rings(), true);
+                let rings = self.view.rings();
+                let mut have_it = true;
                 // A strict quorum may count on this copy for a concurrent change, which the rings do not show.
                 if self.owns(partition) || !self.params.sloppy && !rings.changes.is_empty() {
                     continue;

@@ -109,11 +109,13 @@ impl HashRing {
     }
 
     fn choose(&self, partition: u32, loads: &mut Loads) -> Vec<NodeId> {
-        let (count, zone) = (self.layout.replicas.min(self.nodes), |node| self.layout.zone(node));
+        let count = self.layout.replicas.min(self.nodes);
+        let zone = |node| self.layout.zone(node);
         let left = self.layout.partitions - partition;
         let mut reserved = if planted!("ring.load-bound-exceeded") { 0 } else { loads.reserved(left, count) };
         // Those that are in the zone of another owner come only if there are no others.
-        let (mut owners, mut passed) = (Vec::with_capacity(count), Vec::new());
+        let mut owners = Vec::with_capacity(count);
+        let mut passed = Vec::new();
         for node in self.clockwise(partition) {
             if owners.len() == count || owners.len() + passed.len() == self.nodes {
                 break;
@@ -204,7 +206,8 @@ mod tests {
     fn a_new_node_takes_its_share_and_nothing_else_moves() {
         let new = NodeId::new(4);
         let others: Vec<NodeId> = nodes(0..11).into_iter().filter(|node| *node != new).collect();
-        let (before, after) = (HashRing::new(&others, LAYOUT), HashRing::new(&nodes(0..11), LAYOUT));
+        let before = HashRing::new(&others, LAYOUT);
+        let after = HashRing::new(&nodes(0..11), LAYOUT);
         let mut gained = 0;
         for partition in 0..LAYOUT.partitions {
             let of = |ring: &HashRing| ring.owners(partition).iter().copied().collect::<Set<_>>();
@@ -225,7 +228,8 @@ mod tests {
         let most = |layout| *loads(&HashRing::new(&all, layout), &all).iter().max().unwrap();
         assert!(most(few) > average * 13 / 10, "{} without a bound", most(few));
         assert!(most(bounded) <= average * 11 / 10 + 1, "{} with a bound", most(bounded));
-        let (before, after) = (HashRing::new(&all, bounded), HashRing::new(&nodes(0..11), bounded));
+        let before = HashRing::new(&all, bounded);
+        let after = HashRing::new(&nodes(0..11), bounded);
         let moved = (0..1_024).flat_map(|partition| {
             let before = before.owners(partition);
             after.owners(partition).iter().filter(move |owner| !before.contains(owner))

@@ -102,7 +102,8 @@ impl Store {
         let log =
             Options { dir: "log".to_owned(), segment: 64 << 10, max_record: 64 << 10, marking: Marking::default() };
         let Opened { store: disk, snapshot, .. } = Checkpointed::open("snapshots", log).await?;
-        let (mut contents, mut last) = (Contents::default(), 0);
+        let mut contents = Contents::default();
+        let mut last = 0;
         if let Some(mut snapshot) = snapshot {
             contents = snapshot.get().await?;
             last = snapshot.index();
@@ -339,7 +340,8 @@ impl Store {
 
     /// Asserts that the Merkle tree and the index of tombstones are those of the copies.
     fn audit(&self) {
-        let (contents, mut tree) = (self.contents.borrow(), MerkleTree::new(self.top));
+        let contents = self.contents.borrow();
+        let mut tree = MerkleTree::new(self.top);
         contents.copies.iter().for_each(|((at, _), copy)| tree.change(*at, None, Some(copy.hash(*at))));
         let tombstones = contents.copies.iter().filter(|(_, copy)| copy.versions.values().is_empty());
         always!(tree == *self.tree.borrow(), "ring.merkle-tree-matches-copies");
@@ -347,7 +349,9 @@ impl Store {
     }
 
     async fn log(&self, records: Vec<Record>) -> Result<(), StorageError> {
-        let (wal, mut last, records) = (self.disk.wal(), None, Rc::<[Record]>::from(records));
+        let wal = self.disk.wal();
+        let mut last = None;
+        let records = Rc::<[Record]>::from(records);
         for record in records.iter() {
             last = Some(wal.append(&codec::encode(record).expect("records are small"))?);
         }

@@ -129,7 +129,8 @@ impl Versions {
     /// Merges another replica's versions. A sibling stays if the other replica has it too, or has not seen it.
     pub fn merge(&mut self, other: &Versions, conflicts: Conflicts) {
         if conflicts == Conflicts::Siblings {
-            let (mine, theirs) = (std::mem::take(&mut self.siblings), &other.siblings);
+            let mine = std::mem::take(&mut self.siblings);
+            let theirs = &other.siblings;
             let is_new = |dot: &Dot| mine.contains_key(dot) || !self.seen.has(*dot);
             let new: Vec<(Dot, Sibling)> =
                 theirs.iter().filter(|(dot, _)| is_new(dot)).map(|(dot, sibling)| (*dot, *sibling)).collect();
@@ -175,7 +176,9 @@ mod tests {
 
     #[seedbed::test]
     fn a_write_replaces_what_its_client_has_seen() {
-        let (mut one, none, keep) = (Versions::default(), Context::default(), Conflicts::Siblings);
+        let mut one = Versions::default();
+        let none = Context::default();
+        let keep = Conflicts::Siblings;
         one.write(1, &put(&none, 10), 0, keep);
         let seen = one.context().clone();
         let mut other = one.clone();
@@ -202,7 +205,9 @@ mod tests {
     /// Anti-entropy compares hashes, so they must cover the context too.
     #[seedbed::test]
     fn other_versions_have_another_hash() {
-        let (mut one, none, keep) = (Versions::default(), Context::default(), Conflicts::Siblings);
+        let mut one = Versions::default();
+        let none = Context::default();
+        let keep = Conflicts::Siblings;
         one.write(1, &put(&none, 10), 0, keep);
         let mut other = one.clone();
         assert_eq!(one.hash(), other.hash());
@@ -212,7 +217,9 @@ mod tests {
 
     #[seedbed::test]
     fn the_last_writer_wins_by_its_clock() {
-        let (mut one, mut other, by_time) = (Versions::default(), Versions::default(), Conflicts::LastWriterWins);
+        let mut one = Versions::default();
+        let mut other = Versions::default();
+        let by_time = Conflicts::LastWriterWins;
         one.write(1, &put(&Context::default(), 10), 7, by_time);
         other.write(2, &put(&Context::default(), 11), 5, by_time);
         // It has seen the value, and loses all the same.

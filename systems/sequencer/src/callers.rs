@@ -14,7 +14,9 @@ const SOON: Duration = Duration::from_millis(20);
 
 /// Executes the same command as each time before.
 pub(crate) async fn execute(replica: &Replica<Numbers>) {
-    let (leads, began, applied) = (replica.raft().leads(), time::now(), replica.applied());
+    let leads = replica.raft().leads();
+    let began = time::now();
+    let applied = replica.applied();
     let reply = replica.execute(Command::Echo(String::new())).await;
     always!(reply.is_some() || replica.raft().leads().is_none(), "sequencer.leader-executes");
     always!(leads.is_some() || began.elapsed().is_zero(), "sequencer.only-leaders-execute");
@@ -29,7 +31,8 @@ pub(crate) async fn call(replica: Replica<Numbers>, pause: Duration) {
             let oversized = replica.execute(Command::Echo("x".repeat(1 << 20)));
             always!(promptly(oversized, || true).await.is_none(), "sequencer.oversized-command-ends");
         }
-        let (applied, known) = (replica.applied(), replica.peek(|sessions| sessions.state().query(&())));
+        let applied = replica.applied();
+        let known = replica.peek(|sessions| sessions.state().query(&()));
         match rand::below(3) {
             0 => execute(&replica).await,
             1 => always!(replica.query(()).await.unwrap_or(known) >= known, "sequencer.answers-ascend"),
@@ -49,7 +52,9 @@ pub(crate) async fn call(replica: Replica<Numbers>, pause: Duration) {
 /// Watches the leadership, and often polls it late.
 pub(crate) async fn watch(replica: Replica<Numbers>, pause: Duration) {
     rest(&replica, pause).await;
-    let (mut leadership, raft, mut last) = (replica.leadership(), replica.raft(), 0);
+    let mut leadership = replica.leadership();
+    let raft = replica.raft();
+    let mut last = 0;
     let is_ready = |term: Term| raft.leads() == Some(term) && replica.applied_term() == term;
     while let Ok(term) =
         promptly(leadership.gained(), || raft.leads().is_some_and(|term| term > last && is_ready(term))).await
@@ -76,7 +81,8 @@ pub(crate) async fn watch(replica: Replica<Numbers>, pause: Duration) {
 
 /// Awaits a future that must end once `is_due` holds.
 async fn promptly<T>(future: impl Future<Output = T>, is_due: impl Fn() -> bool) -> T {
-    let (mut future, mut overdue) = (std::pin::pin!(future), 0);
+    let mut future = std::pin::pin!(future);
+    let mut overdue = 0;
     loop {
         select! {
             value = &mut future => return value,

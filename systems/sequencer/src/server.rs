@@ -62,7 +62,8 @@ struct Duty {
 
 async fn lead(replica: Replica<Numbers>, duty: Rc<Duty>, pause: Duration) {
     let work = async || {
-        let (term, _working) = (replica.raft().status().0, duty.work.clone());
+        let term = replica.raft().status().0;
+        let _working = duty.work.clone();
         always!(duty.term.replace(term) < term, "sequencer.leader-works-once-a-term");
         loop {
             callers::execute(&replica).await;
@@ -77,7 +78,8 @@ async fn lead(replica: Replica<Numbers>, duty: Rc<Duty>, pause: Duration) {
 }
 
 async fn monitor(replica: Replica<Numbers>, duty: Rc<Duty>, tasks: Vec<JoinHandle<()>>, starts: Rc<Cell<u32>>) {
-    let (start, mut wrong) = (starts.get(), 0);
+    let start = starts.get();
+    let mut wrong = 0;
     while replica.raft().stopped().is_none() {
         let (term, leads) = replica.raft().status();
         let is_missing = leads && replica.applied_term() == term && duty.term.get() < term;

@@ -118,7 +118,8 @@ impl Client {
                 Ok(Reply::NotServed(not_served)) => {
                     self.not_served(shard, not_served);
                     if planted!("shardkv.new-session-elsewhere") {
-                        (self.id, number) = (new_client_id(), self.numbers.next());
+                        self.id = new_client_id();
+                        number = self.numbers.next();
                     }
                 }
                 Ok(other) => always!(false, "shardkv.reply-fits", "{other:?} is no reply to a command"),

@@ -150,7 +150,9 @@ fn balance(owners: &[Option<Gid>], groups: &Map<Gid, u32>) -> Vec<Option<Gid>> {
 /// for [`Config::rebalanced`].
 pub fn fewest_moves(owners: &[Option<Gid>], groups: &Map<Gid, u32>) -> usize {
     let total: u64 = groups.values().map(|weight| u64::from(*weight)).sum();
-    let (mut stay, mut rounded_up, mut sum_of_least) = (0, 0, 0);
+    let mut stay = 0;
+    let mut rounded_up = 0;
+    let mut sum_of_least = 0;
     for (&gid, &weight) in groups {
         let owned = owners.iter().filter(|owner| **owner == Some(gid)).count();
         let (least, is_rounded) = share(owners.len(), weight, total.max(1));

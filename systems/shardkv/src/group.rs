@@ -227,7 +227,9 @@ impl Group {
     }
 
     fn execute(&mut self, at: &At, client: ClientId, number: u64, command: store::Command) -> Reply {
-        let (id, limits, config) = (shard_of(command.key(), self.config.shards()), self.limits, self.config.number);
+        let id = shard_of(command.key(), self.config.shards());
+        let limits = self.limits;
+        let config = self.config.number;
         let shard = match self.serving(id) {
             Ok(shard) => shard,
             Err(not_served) => {
@@ -257,7 +259,8 @@ impl Group {
         }
         observe!(Adopted { index: at.index, config: next.number });
         for shard in 0..next.shards() {
-            let (before, after) = (self.config.owner(shard), next.owner(shard));
+            let before = self.config.owner(shard);
+            let after = next.owner(shard);
             if before == Some(self.gid) && after != before {
                 self.give_up(at, shard, after, next.number);
             } else if after == Some(self.gid) && after != before {
@@ -341,10 +344,12 @@ impl Group {
     }
 
     fn audit(&self, at: &At, command: Command, reply: Reply) {
-        let (mut sessions, mut contents) = (None, None);
+        let mut sessions = None;
+        let mut contents = None;
         if let Command::Execute { command, .. } = &command {
             if let Some(Held::Serving(shard)) = self.held.get(&shard_of(command.key(), self.config.shards())) {
-                (sessions, contents) = (Some(shard.sessions()), Some(shard.contents()));
+                sessions = Some(shard.sessions());
+                contents = Some(shard.contents());
             }
         } else {
             let owner = |held: &Held| if let Held::Leaving(_, to) = held { *to } else { self.gid };

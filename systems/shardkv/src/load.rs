@@ -230,7 +230,8 @@ mod tests {
 
     #[test]
     fn a_small_gain_is_taken_only_within_a_round_which_moves_do_not_prolong() {
-        let (config, policy) = (config(&[(1, 1), (2, 1)], 4), Policy { moves_per_minute: 9, ..POLICY });
+        let config = config(&[(1, 1), (2, 1)], 4);
+        let policy = Policy { moves_per_minute: 9, ..POLICY };
         let mut loads = loads(&config, &[15, 100, 45, 40]);
         assert_eq!(loads.best_move(&config, policy, Duration::ZERO), None);
         loads.moved(Duration::ZERO);

@@ -198,7 +198,8 @@ mod tests {
 
     #[test]
     fn sessions_are_merged_by_maximum() {
-        let (one, other) = (after(&[(3, 5), (1, 10), (2, 40)], 2), after(&[(1, 20), (2, 30)], 2));
+        let one = after(&[(3, 5), (1, 10), (2, 40)], 2);
+        let other = after(&[(1, 20), (2, 30)], 2);
         for (mut here, there) in [(one.clone(), other.clone()), (other, one)] {
             here.merge(there.moving(0, NOW).collect(), there.floor(), NOW);
             assert_eq!([here.seen(1, 20), here.seen(2, 40)], [Seen::Answered(Reply::Done); 2]);
@@ -209,7 +210,8 @@ mod tests {
     #[seedbed::test]
     async fn numbers_ascend_and_keep_their_lead_over_the_wall_clock() {
         let mut numbers = Numbers::new();
-        let (first, second) = (numbers.next(), numbers.next());
+        let first = numbers.next();
+        let second = numbers.next();
         numbers.advance_to(first + 60_000_000);
         time::sleep(Duration::from_secs(1)).await;
         assert_eq!((second - first, (numbers.next() - first) / 1_000_000), (1, 61));

@@ -161,7 +161,8 @@ impl Shard {
     /// The contents from `from` on, as many as fit into `bytes`, and at least one session or key if there are
     /// any.
     pub fn chunk(&self, from: &Cursor, bytes: usize, now: Duration) -> Chunk {
-        let (mut chunk, mut left) = (Chunk { sent: now, floor: self.sessions.floor(), ..Chunk::default() }, bytes);
+        let mut chunk = Chunk { sent: now, floor: self.sessions.floor(), ..Chunk::default() };
+        let mut left = bytes;
         let after_key = match from {
             Cursor::Session(after) => {
                 let first = after.map_or(0, |after| after + 1);

@@ -95,7 +95,8 @@ async fn migrate_all(params: &Rc<Params>, replica: &Replica<Group>, leaving: Vec
     }
     let mut tasks = Tasks::default();
     for ((to, _), shards) in lanes {
-        let (params, replica) = (params.clone(), replica.clone());
+        let params = params.clone();
+        let replica = replica.clone();
         tasks.spawn(async move {
             for shard in shards {
                 migrate(&params, &replica, config, shard, to).await;
@@ -186,7 +187,8 @@ async fn report(params: &Params, gid: Gid, replica: &Replica<Group>) {
         since = time::now();
         let config = replica.peek(|state| state.state().is_settled().then(|| state.state().config().number));
         let report = Report { gid, config, millis, ops };
-        let (applied, leads) = (replica.applied(), replica.raft().leads().is_some());
+        let applied = replica.applied();
+        let leads = replica.raft().leads().is_some();
         note(Reporting { report: report.clone(), now: time::now(), applied, leads });
         let result = controller.execute(controller::Command::Report(report.clone()), time::now() + pause).await;
         sometimes!(result.is_err(), "shardkv: a report of the load times out");

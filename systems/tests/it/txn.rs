@@ -20,7 +20,8 @@ fn longest_doubt(scenario: &str) -> u64 {
 #[test]
 fn two_phase_commit_blocks_as_long_as_the_coordinator_is_down_and_three_phase_commit_does_not() {
     // The coordinator is down for two seconds.
-    let (two, three) = (longest_doubt("blocked"), longest_doubt("not-blocked"));
+    let two = longest_doubt("blocked");
+    let three = longest_doubt("not-blocked");
     assert!(two >= 2_000, "{two} ms");
     assert!(three < 1_800, "{three} ms");
 }

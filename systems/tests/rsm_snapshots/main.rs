@@ -132,9 +132,11 @@ impl<'a> Lab<'a> {
         let replicas: Replicas = Rc::new(RefCell::new(vec![None; servers as usize]));
         let starts = Rc::new(RefCell::new(vec![0; servers as usize]));
         let nodes = (0..servers).map(|id| {
-            let (replicas, starts) = (replicas.clone(), starts.clone());
+            let replicas = replicas.clone();
+            let starts = starts.clone();
             sim.node_in_role("server", &format!("server-{id}"), move || {
-                let (replicas, starts) = (replicas.clone(), starts.clone());
+                let replicas = replicas.clone();
+                let starts = starts.clone();
                 async move {
                     let publish = |replica: &Replica<Pages>| {
                         starts.borrow_mut()[id as usize] += 1;

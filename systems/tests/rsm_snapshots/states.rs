@@ -22,7 +22,8 @@ fn a_state_above_the_limit_of_the_codec_is_never_in_memory_twice() {
             let saving = PEAK.get() - before;
             let before = live_from_here();
             let loaded: Rows = snapshots.open_verified(1).await.unwrap().get().await.unwrap();
-            let (loading, size) = (PEAK.get() - before, LIVE.get() - before);
+            let loading = PEAK.get() - before;
+            let size = LIVE.get() - before;
             assert!(loaded == state, "the states differ");
             (bytes, saving, loading, size)
         });

@@ -54,7 +54,8 @@ pub struct Transaction<'a> {
 impl Client {
     /// A client that knows no leader yet.
     pub fn new(params: Rc<Params>) -> Client {
-        let (clock, coordinator) = (Clock::of(&params), Coordinators::new(&params));
+        let clock = Clock::of(&params);
+        let coordinator = Coordinators::new(&params);
         Client { params, clock, coordinator, participants: Map::new(), abandoned: None }
     }
 

@@ -349,7 +349,8 @@ impl Leader {
     ) -> Vec<(ShardId, Option<participant::Reply>)> {
         let mut tasks = Tasks::default();
         for &participant in participants {
-            let (mut client, command) = (groups::participant_client(&self.params, participant), command.clone());
+            let mut client = groups::participant_client(&self.params, participant);
+            let command = command.clone();
             tasks.spawn(async move {
                 groups::between_requests().await;
                 (participant, client.command(command, time::now() + within).await.ok())
@@ -379,7 +380,8 @@ impl Leader {
     fn send_once(&self, command: &Command, participants: &[ShardId]) {
         for &participant in participants {
             let mut client = groups::participant_client(&self.params, participant);
-            let (command, within) = (command.clone(), self.params.vote());
+            let command = command.clone();
+            let within = self.params.vote();
             task::spawn(async move { client.command(command, time::now() + within).await });
         }
     }

@@ -101,7 +101,8 @@ impl StateMachine for Decisions {
     type Answer = Summary;
 
     fn apply(&mut self, at: &At, command: Command) -> Reply {
-        let (known, txn) = (self.commits.len(), command.txn());
+        let known = self.commits.len();
+        let txn = command.txn();
         let knows = |this: &Decisions| txn.is_some_and(|txn| this.commits.contains_key(&txn));
         let was_known = knows(self);
         let reply = self.change(at, command);

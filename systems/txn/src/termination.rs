@@ -81,7 +81,8 @@ impl Leader {
     async fn work(self) {
         // Since when each transaction waits for its decision.
         let mut since: Map<TxnId, Instant> = Map::new();
-        let (mut expired, idle) = (time::now(), self.params.idle_timeout.duration());
+        let mut expired = time::now();
+        let idle = self.params.idle_timeout.duration();
         loop {
             time::sleep(self.params.doubt() / 3).await;
             let doubts = self.replica.peek(|state| state.state().in_doubt());
@@ -131,7 +132,8 @@ impl Leader {
     async fn states(&self, participants: &[ShardId], command: &Command) -> Vec<(ShardId, State)> {
         let mut tasks = Tasks::default();
         for &participant in participants {
-            let (mut client, command) = (groups::participant_client(&self.params, participant), command.clone());
+            let mut client = groups::participant_client(&self.params, participant);
+            let command = command.clone();
             let within = self.params.vote();
             tasks.spawn(async move {
                 groups::between_requests().await;
@@ -170,7 +172,8 @@ impl Leader {
         let PreparedTxn { txn, participants, coordinator, has_crashed, .. } = doubt;
         let rank = participants.iter().position(|one| *one == self.me).unwrap_or(0) as u64;
         // Coordinators have different numbers: each participant its own remainder.
-        let (all, mine) = (participants.len() as u64 + 1, rank + 1);
+        let all = participants.len() as u64 + 1;
+        let mine = rank + 1;
         let number = (coordinator / all + 1) * all + mine;
         if has_crashed {
             return self.recover(txn, &participants, number).await;

@@ -142,7 +142,8 @@ impl Check for Greedy {
                 Op::Write { value: HANGS } => misbehave(How::Hang),
                 Op::Write { value: ALLOCATES } => misbehave(How::Allocate),
                 Op::Write { value } if (BREAKS_MARKUP..BREAKS_MARKUP / 2).contains(&value) => {
-                    let (seed, fence) = (value - BREAKS_MARKUP, "`".repeat(300));
+                    let seed = value - BREAKS_MARKUP;
+                    let fence = "`".repeat(300);
                     let text = format!(
                         "{MARKUP}\n{fence}\n# injected\n{}",
                         "x".repeat(if seed == 0 { 2 << 20 } else { 5000 })
@@ -280,7 +281,8 @@ fn held_by_another() -> Locks {
 /// Takes about a processor cycle for each step. The C library does the work, so the time does not depend on
 /// optimisation.
 fn compute(steps: u64) {
-    let (from, mut to) = ([1_u8; 16 << 10], [0; 16 << 10]);
+    let from = [1_u8; 16 << 10];
+    let mut to = [0; 16 << 10];
     for _ in 0..steps / 1_000 {
         black_box(&mut to).copy_from_slice(black_box(&from));
     }

@@ -56,7 +56,8 @@ impl<'h> Object<'_, 'h> {
 
     /// Each final read is the sum of the additions before it, and of some that are concurrent or unknown.
     pub(super) fn eventual_counter(&self) -> Result<Finding, BadEvent> {
-        let (all, finals) = (self.counter()?, self.final_reads());
+        let all = self.counter()?;
+        let finals = self.final_reads();
         self.hidden.borrow_mut().losses += eventual::hidden_losses(&all);
         let mut findings = eventual::check_counter(&all, &finals, self.options.budget, &|at| self.moment(at));
         if finals.is_empty() {
@@ -73,7 +74,9 @@ impl<'h> Object<'_, 'h> {
             let CounterRet::Value(found) = *ret else { continue };
             // A fetch-add returns the count without its own amount.
             let own = if let CounterOp::FetchAdd { by } = one.op { i128::from(by) } else { 0 };
-            let (found, certain, possible) = (i128::from(found), completed_before(one.invoked), invoked_before(at));
+            let found = i128::from(found);
+            let certain = completed_before(one.invoked);
+            let possible = invoked_before(at);
             let least = certain.positive + possible.negative - own.min(0);
             let most = certain.negative + possible.positive - own.max(0);
             if found < least || found > most {

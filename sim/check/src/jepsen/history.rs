@@ -244,7 +244,8 @@ impl Pairing {
         }
         let f: Box<str> = if f.is_nil() { "".into() } else { f.name().map_or_else(|| f.to_string().into(), Box::from) };
         let position = START + place.offset as u64;
-        let (line, column) = (place.line as u32, place.column as u32);
+        let line = place.line as u32;
+        let column = place.column as u32;
         history.marks.push(Mark { position, line, column, time: time.natural().ok() });
         let event = Event { position, value, rest: Value::Map(rest.into()) };
         let process = current.entry(name.clone()).or_insert_with(|| {
@@ -271,7 +272,8 @@ impl Pairing {
                 history.pairs[open].completion = Some((ended, event));
             }
             (Some(ended), None) => {
-                let (invocation, completion) = (event.clone(), Some((ended, event)));
+                let invocation = event.clone();
+                let completion = Some((ended, event));
                 history.pairs.push(Pair {
                     process: process.number,
                     f,

@@ -37,7 +37,8 @@ pub(super) fn is_recognised(calls: &[Call<'_>], model: Model, has_invocations: b
 type Objects<'h> = Vec<(&'h Value, Vec<Call<'h>>)>;
 
 fn group<'h>(calls: Vec<(&'h Value, Call<'h>)>) -> Objects<'h> {
-    let (mut indexes, mut objects) = (FixedMap::default(), Vec::new());
+    let mut indexes = FixedMap::default();
+    let mut objects = Vec::new();
     for (key, call) in calls {
         let index = *indexes.entry(key).or_insert_with(|| {
             objects.push((key, Vec::new()));

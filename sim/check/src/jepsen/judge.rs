@@ -84,7 +84,8 @@ impl Judgement {
             self.verdict = Validity::Fail;
             self.explanation = Vec::from_iter(self.violations.iter().map(|it| &*it.explanation)).join("\n");
         } else if let Some(why) = undecided.filter(|_| self.verdict == Validity::Pass) {
-            (self.verdict, self.explanation) = (Validity::Unknown, why);
+            self.verdict = Validity::Unknown;
+            self.explanation = why;
         }
     }
 }
@@ -361,8 +362,10 @@ impl<'h> Judge<'h> {
         let printer = Printer { process: &|process| history.process(process), time: &|at| history.moment(at) };
         let report = check_with(&all, printer, options.budget);
         for anomaly in &report.anomalies {
-            let (mark, explanation) = (history.mark(anomaly.at), legend.restored(&anomaly.explanation));
-            let (line, at_ns) = (mark.map(|mark| mark.line), mark.and_then(|mark| mark.time));
+            let mark = history.mark(anomaly.at);
+            let explanation = legend.restored(&anomaly.explanation);
+            let line = mark.map(|mark| mark.line);
+            let at_ns = mark.and_then(|mark| mark.time);
             judgement.anomalies.push(Anomaly { name: anomaly.name(), line, at_ns, explanation });
         }
         let held: Vec<Level> = Level::all().filter(|level| report.holds(*level)).collect();

@@ -48,7 +48,8 @@ impl<'h> Legend<'h> {
 
     /// The text with the value for each code.
     pub(super) fn restored(&self, text: &str) -> String {
-        let (mut restored, mut rest) = (String::new(), text);
+        let mut restored = String::new();
+        let mut rest = text;
         while let Some(start) = rest.find(|c: char| c.is_ascii_digit()) {
             restored += &rest[..start];
             let len = rest[start..].bytes().take_while(u8::is_ascii_digit).count();

@@ -77,7 +77,8 @@ impl<'h> Object<'_, 'h> {
     /// All that is dequeued was enqueued, and all that was enqueued is dequeued in the end, perhaps more than once.
     pub(super) fn eventual_queue(&self) -> Result<Finding, BadEvent> {
         let all = self.queue()?;
-        let (balances, mut violations) = (balances(&all), Violations::default());
+        let balances = balances(&all);
+        let mut violations = Violations::default();
         for (_, at, ret) in completed(&all) {
             if let QueueRet::Value(Some(value)) = ret
                 && balances[value].first.is_none_or(|invoked| invoked > at)
@@ -90,7 +91,8 @@ impl<'h> Object<'_, 'h> {
         let drained = self.calls.iter().rfind(|call| call.f() == "drain" && call.ok().is_some());
         let until = drained.map_or(u64::MAX, |drain| drain.pair.invoked);
         let mut left: BTreeMap<i64, i64> = balances.iter().map(|(value, balance)| (*value, balance.dequeued)).collect();
-        let (mut missing, mut later) = (Vec::new(), 0);
+        let mut missing = Vec::new();
+        let mut later = 0;
         // Of equal values, the dequeues account for those that were acknowledged first.
         let mut acknowledged = Vec::from_iter(completed(&all));
         sort::by_key(&mut acknowledged, |(_, at, _)| *at);
@@ -113,7 +115,8 @@ impl<'h> Object<'_, 'h> {
                 let by = Invocation { process: drain.pair.process, invoked_ns: drain.pair.invoked };
                 let writes = missing.iter().map(|(.., enqueue)| *enqueue).collect();
                 let details = Some(Box::new(Details::Lost(Missed { writes, by })));
-                let (since, drain) = (self.moment(*since), self.moment(at));
+                let since = self.moment(*since);
+                let drain = self.moment(at);
                 let text = format!(
                     "queue: {value}, enqueued at {since}, is missing after the drain at {drain}; {count} missing in \
                      all, with {unknown} unknown dequeues"

@@ -95,7 +95,8 @@ impl Recorder {
         let time = |position| history.mark(position).and_then(|mark| mark.time).unwrap_or(0);
         let convert = |process: &mut u32, invoked: &mut u64, ended: &mut Option<u64>| {
             *process = history.invocation_at(*invoked).map_or(INITIAL_PROCESS, process_of);
-            (*invoked, *ended) = (time(*invoked), ended.map(time));
+            *invoked = time(*invoked);
+            *ended = ended.map(time);
         };
         let mut details = violation.details;
         let missed = match details.as_deref_mut() {
@@ -139,7 +140,8 @@ mod tests {
             }
             recorder.check(&options, &|_| 0)
         };
-        let (add, read) = (":f :add, :value 1", ":f :read, :value [1]");
+        let add = ":f :add, :value 1";
+        let read = ":f :read, :value [1]";
         assert!(matches!(check(Model::Set.into(), &[(add, "fail")]), Err(Rejected::Vacuous(_))));
         assert!(matches!(check(Model::Set.into(), &[(add, "ok")]), Err(Rejected::Vacuous(_))));
         assert!(check(Model::Set.into(), &[(add, "ok"), (read, "ok")]).is_ok());

@@ -99,13 +99,15 @@ impl Reader<'_> {
             }
             Outcome::Unknown => None,
         };
-        let (client, key) = (self.history.process(call.pair.process), text(call.key()));
+        let client = self.history.process(call.pair.process);
+        let key = text(call.key());
         let request = Request::new(&client, function, &key, call.argument().clone(), self.moment(call.pair.invoked));
         Ok(Request { completion, ..request })
     }
 
     fn observe(&mut self, call: &Call<'_>) -> Result<(), String> {
-        let (process, invoked) = (call.pair.process, self.moment(call.pair.invoked));
+        let process = call.pair.process;
+        let invoked = self.moment(call.pair.invoked);
         let Some(at) = call.ok().map(|at| self.moment(at)) else {
             // A poll without a reply may have taken changes with it, so nothing more is known about its subscription.
             if call.outcome() == Outcome::Unknown {
@@ -134,7 +136,8 @@ impl Reader<'_> {
                 for change in call.output.list()? {
                     let Value::Map(_) = change else { return Err(change.is_not("a change: a map with `:value`")) };
                     let value = change.field("value").filter(|value| !value.is_nil()).cloned();
-                    let (key, numbers) = (text(change.field("key")), numbers(&|name| change.field(name))?);
+                    let key = text(change.field("key"));
+                    let numbers = numbers(&|name| change.field(name))?;
                     subscription.notifications.push(Notification { at, key, value, numbers });
                 }
             }

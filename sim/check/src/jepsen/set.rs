@@ -81,7 +81,8 @@ impl<'h> Object<'_, 'h> {
         if is_unread(&all) {
             return Ok(Finding::Vacuous(NEVER_READ.to_owned()));
         }
-        let (finals, mut violations) = (self.final_reads(), self.repetitions(&all));
+        let finals = self.final_reads();
+        let mut violations = self.repetitions(&all);
         violations.extend(eventual::check_set(&all, &finals, &|at| self.moment(at)));
         Ok(if finals.is_empty() { Finding::Unknown(NO_FINAL_READ.to_owned()) } else { Finding::Pass }
             .unless(violations))

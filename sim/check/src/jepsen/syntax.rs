@@ -135,14 +135,16 @@ impl<'a> Reader<'a> {
 
     /// A line of Jepsen's `history.txt` or of its log: process, type, function and value, and then perhaps an error.
     fn row(&mut self) -> Result<Value, ParseError> {
-        let (whole, start) = (self.text, self.at);
+        let whole = self.text;
+        let start = self.at;
         let line = self.rest().lines().next().unwrap_or_default();
         let logger = ["jepsen.util - ", "jepsen.util: "].iter().find_map(|name| Some(line.find(name)? + name.len()));
         self.at += logger.unwrap_or(0);
         self.text = &whole[..start + line.len()];
         let names = ["process", "type", "f", "value"];
         let fields: Result<_, _> = names.iter().map(|&name| Ok((Value::Keyword(name.into()), self.value()?))).collect();
-        (self.text, self.at) = (whole, start + line.len());
+        self.text = whole;
+        self.at = start + line.len();
         let expected =
             "expected an event: a map with `:type`, or a line with a process, a type, a function and a value";
         fields.map(Value::Map).map_err(|_: ParseError| self.error(start, expected))
@@ -181,7 +183,8 @@ impl<'a> Reader<'a> {
 
     /// The items of the collection that opens here.
     fn items(&mut self, close: u8) -> Result<Vec<Value>, ParseError> {
-        let (open, mut items) = (self.at, Vec::new());
+        let open = self.at;
+        let mut items = Vec::new();
         self.at += 1;
         while !self.closes(close, open)? {
             items.push(self.value()?);
@@ -190,7 +193,8 @@ impl<'a> Reader<'a> {
     }
 
     fn map(&mut self, namespace: Option<&str>) -> Result<Value, ParseError> {
-        let (open, mut fields) = (self.at, Vec::with_capacity(8));
+        let open = self.at;
+        let mut fields = Vec::with_capacity(8);
         self.at += 1;
         while !self.closes(b'}', open)? {
             let mut key = self.value()?;
@@ -255,7 +259,8 @@ impl<'a> Reader<'a> {
     }
 
     fn atom(&mut self) -> Result<Value, ParseError> {
-        let (start, token) = (self.at, self.token());
+        let start = self.at;
+        let token = self.token();
         match token.as_bytes() {
             [b'0'..=b'9', ..] | [b'+' | b'-', b'0'..=b'9', ..] => {
                 number(token).ok_or_else(|| self.error(start, format!("expected a number, found `{token}`")))
@@ -309,7 +314,8 @@ impl<'a> Reader<'a> {
     }
 
     fn string(&mut self) -> Result<Value, ParseError> {
-        let (start, raw) = (self.at, self.quoted()?);
+        let start = self.at;
+        let raw = self.quoted()?;
         let text = if raw.contains('\\') { unescaped(raw) } else { Some(raw.to_owned()) };
         text.map(|text| Value::String(text.into())).ok_or_else(|| self.error(start, "a string with an invalid escape"))
     }
@@ -317,7 +323,8 @@ impl<'a> Reader<'a> {
 
 /// The escapes are those of Java and JSON, so they stand for UTF-16. An unpaired surrogate keeps its escape.
 fn unescaped(raw: &str) -> Option<String> {
-    let (mut units, mut rest) = (Vec::with_capacity(raw.len()), raw);
+    let mut units = Vec::with_capacity(raw.len());
+    let mut rest = raw;
     while let Some((before, after)) = rest.split_once('\\') {
         units.extend(before.encode_utf16());
         let (unit, len) = match *after.as_bytes().first()? {

@@ -42,7 +42,8 @@ pub(super) fn transactions<'h>(
                 && let Access::Append { key, value } | Access::Write { key, value } = *access
                 && let Some(first) = writers.insert((key, value), call.ok().unwrap_or(call.pair.invoked))
             {
-                let (write, first) = (legend.restored(&format!("{value} to key {key}")), legend.history.place(first));
+                let write = legend.restored(&format!("{value} to key {key}"));
+                let first = legend.history.place(first);
                 return Err(format!(
                     "a second write of {write}, after the one at {first}; each write needs a new value"
                 ));

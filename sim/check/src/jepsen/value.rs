@@ -180,7 +180,8 @@ pub(super) fn number(token: &str) -> Option<Value> {
         let (Ok(above), Ok(below)) = (above.parse::<u128>(), below.parse::<u128>()) else {
             return other(format!("{sign}{unsigned}"));
         };
-        let (mut divisor, mut rest) = (above, below);
+        let mut divisor = above;
+        let mut rest = below;
         while rest > 0 {
             (divisor, rest) = (rest, divisor % rest);
         }

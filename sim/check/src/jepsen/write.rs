@@ -17,7 +17,8 @@ pub fn renumbered(lines: &[Line]) -> Vec<Line> {
     let mut used = vec![0; clients.len()];
     // For each process of `lines`: the new processes that it may use again, and from when.
     let mut idle: BTreeMap<(usize, u32), Vec<(u32, u64)>> = BTreeMap::new();
-    let (mut renumbered, mut order) = (lines.to_vec(), (0..lines.len()).collect::<Vec<_>>());
+    let mut renumbered = lines.to_vec();
+    let mut order = (0..lines.len()).collect::<Vec<_>>();
     sort::by_key(&mut order, |op| lines[*op].invoked_ns);
     for op in order {
         let line = &lines[op];
@@ -58,7 +59,8 @@ pub(super) fn order(lines: &[Line]) -> Vec<(usize, bool)> {
     let mut events: Vec<_> = invocations.chain(ends).collect();
     // At equal times invocations come first, so the operations count as concurrent: the weaker claim.
     sort::ascending(&mut events);
-    let (mut order, mut open) = (Vec::new(), BTreeMap::new());
+    let mut order = Vec::new();
+    let mut open = BTreeMap::new();
     for (_, is_end, op) in events {
         if !is_end {
             // But the last operation of the same process has ended before, if at the same time.

@@ -124,7 +124,8 @@ pub(super) fn examine(history: &dyn DynHistory, part: &Part, prefix: &IllegalPre
     let hidden = order.iter().filter(|entry| is_of_interest(entry)).count().saturating_sub(MAX_OPERATIONS);
     let mut execution = history.execution();
     let mut before = shorten(&execution.state());
-    let (mut placed, mut seen) = (Vec::new(), 0);
+    let mut placed = Vec::new();
+    let mut seen = 0;
     for entry in &order {
         assert!(execution.apply(entry), "the search took this step");
         let mut state = None;
@@ -193,9 +194,11 @@ impl Illegal {
         let step = |index: usize, is_pending: bool| {
             let Operation { process, invoked, outcome, .. } = history.timing(index);
             let ended_ns = if is_pending { None } else { outcome.ok_at() };
-            let (input, whole) = (history.describe(index, false), history.describe(index, ended_ns.is_some()));
+            let input = history.describe(index, false);
+            let whole = history.describe(index, ended_ns.is_some());
             let output = whole.strip_prefix(&input).and_then(|rest| rest.strip_prefix(" -> ")).map(shorten);
-            let (invoked_ns, input) = (invoked, shorten(&input));
+            let invoked_ns = invoked;
+            let input = shorten(&input);
             Step {
                 process,
                 client: client(process),
@@ -222,7 +225,8 @@ impl Illegal {
             let why = match unplaced.reason {
                 Reason::Illegal => "not possible in this state".to_owned(),
                 Reason::After(first) => {
-                    let (process, op) = (history.timing(first).process, history.describe(first, false));
+                    let process = history.timing(first).process;
+                    let op = history.describe(first, false);
                     format!("invoked after {} {} had completed", client(process), shorten(&op))
                 }
             };
@@ -316,7 +320,8 @@ mod tests {
     fn an_operation_behind_an_unplaced_one_says_so() {
         // The reads are legal while the swap is pending, and become illegal when the swap reports failure.
         let operation = |op, invoked, at, ret| Operation { process: 0, op, invoked, outcome: Outcome::Ok { at, ret } };
-        let (expected, new) = (1, 2);
+        let expected = 1;
+        let new = 2;
         let swap = RegisterOp::Cas { expected, new };
         let two = RegisterRet::Value(Some(2));
         let history = [

@@ -42,7 +42,8 @@ impl Words {
             self.to -= 1;
         }
         if self.from == self.to && self.prefix == 0 {
-            (self.from, self.to) = (0, 0);
+            self.from = 0;
+            self.to = 0;
         }
     }
 
@@ -73,7 +74,8 @@ impl BitSet {
     /// The empty set of numbers below `len`; those from `completed` on are of pending operations.
     pub(crate) fn new(len: usize, completed: usize) -> Self {
         let first_pending = u32::try_from(completed).expect("fewer than 2^31 operations");
-        let (completed, pending) = (Words::new(completed, u64::MAX), Words::new(len - completed, 0));
+        let pending = Words::new(len - completed, 0);
+        let completed = Words::new(completed, u64::MAX);
         Self { completed, pending, hash: 0, first_pending }
     }
 
@@ -187,8 +189,9 @@ impl Visited {
 /// returns the number of words compared.
 fn subsumes(configuration: &[u64], placed: &BitSet) -> (bool, u64) {
     let &[_, _, completed, pending, ref windows @ ..] = configuration else { return (false, 1) };
-    let (length, pending_from, pending_length) =
-        (completed as u32 as usize, (pending >> 32) as usize, pending as u32 as usize);
+    let length = completed as u32 as usize;
+    let pending_from = (pending >> 32) as usize;
+    let pending_length = pending as u32 as usize;
     let compared = (HEADER + length) as u64;
     if completed != placed.completed.place() || windows[..length] != *placed.completed.window() {
         return (false, compared);
@@ -227,7 +230,8 @@ mod tests {
 
     #[test]
     fn more_pending_operations_make_no_new_configuration() {
-        let (mut visited, mut placed) = (Visited::new(), BitSet::new(140, 70));
+        let mut visited = Visited::new();
+        let mut placed = BitSet::new(140, 70);
         placed.toggle(3);
         placed.toggle(90);
         assert!(visited.insert(&placed, 1).is_ok());
@@ -248,7 +252,8 @@ mod tests {
     fn toggling_twice_restores_the_set_and_its_hash() {
         let mut placed = BitSet::new(70, 70);
         placed.toggle(3);
-        let (window, hash) = (placed.completed.window().to_vec(), placed.hash);
+        let window = placed.completed.window().to_vec();
+        let hash = placed.hash;
         placed.toggle(69);
         assert!(placed.completed.window() != window && placed.hash != hash);
         placed.toggle(69);

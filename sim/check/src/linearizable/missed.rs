@@ -16,7 +16,8 @@ pub(super) fn writes<'e>(history: &dyn DynHistory, order: &[&'e Entry], illegal:
     let writes: Vec<&Entry> = order.iter().copied().filter(|entry| !history.is_read_only(entry)).collect();
     for end in (1..=writes.len()).rev().take(MAX_KEPT + 1) {
         let rest = [&writes[end..], &[illegal]].concat();
-        let (mut execution, mut start) = (history.execution(), None);
+        let mut execution = history.execution();
+        let mut start = None;
         for (place, write) in writes[..end].iter().enumerate() {
             if end - place <= MAX_MISSED && execution.allows(&rest) {
                 start = Some(place);

@@ -87,7 +87,9 @@ pub(super) fn name(history: &dyn DynHistory, keys: &[KeyId]) -> String {
 
 /// Partitions the operations that may have taken effect. Parts are sorted by size, then by first key.
 pub(super) fn partition(history: &dyn DynHistory) -> Vec<Part> {
-    let (mut singles, mut ranges, mut of_all) = (Vec::new(), Vec::new(), Vec::new());
+    let mut singles = Vec::new();
+    let mut ranges = Vec::new();
+    let mut of_all = Vec::new();
     for (index, keys) in history.keys().iter().enumerate() {
         match *keys {
             None => {}

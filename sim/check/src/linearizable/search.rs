@@ -226,7 +226,8 @@ impl<'a> Search<'a> {
 
     /// The state after operation `number`, unless the model rejects the operation or lookahead prunes it.
     fn successor(&mut self, number: u32) -> Option<StateId> {
-        let (entries, from) = (self.entries, self.state);
+        let entries = self.entries;
+        let from = self.state;
         let is_pending = entries[number as usize].at.is_none();
         let to = self.states.step(from, number)?;
         if to == from {
@@ -244,7 +245,8 @@ impl<'a> Search<'a> {
 
     /// Places operation `number`, unless it violates a required order or leads to a visited configuration.
     fn place(&mut self, number: u32, to: StateId) -> Attempt {
-        let (entry, from) = (&self.entries[number as usize], self.state);
+        let entry = &self.entries[number as usize];
+        let from = self.state;
         let is_forced = self.states.classes[number as usize].is_read_only;
         self.placed.toggle(number);
         if to != from && !self.states.load(from, to).may_follow(from, number as usize, to, &self.placed) {

@@ -43,7 +43,9 @@ struct Record {
 impl<'a, S: Space + ?Sized> States<'a, S> {
     /// A cache of `capacity` words that holds only the initial state, with the number 0.
     pub(super) fn new(space: &'a mut S, operations: usize, capacity: u64) -> Self {
-        let (records, slots, steps) = (Vec::new(), vec![0; 32], FixedMap::default());
+        let records = Vec::new();
+        let slots = vec![0; 32];
+        let steps = FixedMap::default();
         let (hash, words) = space.measure();
         let classes = (0..operations).map(|number| space.class(number)).collect();
         let mut states = Self { space, classes, records, slots, steps, kept: 0, capacity, stride: 1, work: 0 };
@@ -89,7 +91,8 @@ impl<'a, S: Space + ?Sized> States<'a, S> {
 
     /// Recomputes an evicted state and its evicted ancestors.
     fn recompute(&mut self, id: StateId) {
-        let (mut path, mut last) = (Vec::new(), id);
+        let mut path = Vec::new();
+        let mut last = id;
         while !self.records[last as usize].is_stored {
             path.push(last);
             last = self.records[last as usize].from.0;

@@ -13,12 +13,14 @@ fn get(process: u32, key: &str, invoked: u64, at: u64, value: &str) -> KvOperati
 }
 
 fn put(process: u32, key: &str, value: &str, invoked: u64, outcome: Outcome<KvRet>) -> KvOperation {
-    let (key, value) = (key.into(), value.into());
+    let key = key.into();
+    let value = value.into();
     Operation { process, op: KvOp::Put { key, value }, invoked, outcome }
 }
 
 fn append(key: &str, value: &str, invoked: u64, outcome: Outcome<KvRet>) -> KvOperation {
-    let (key, value) = (key.into(), value.into());
+    let key = key.into();
+    let value = value.into();
     Operation { process: 1, op: KvOp::Append { key, value }, invoked, outcome }
 }
 
@@ -72,16 +74,19 @@ fn concurrent_operations_may_take_effect_in_either_order() {
     }
     // But two readers must agree on the order.
     let [a, b] = writes;
-    let (one, other) = (get(2, "x", 40, 50, "a"), get(3, "x", 60, 70, "b"));
+    let one = get(2, "x", 40, 50, "a");
+    let other = get(3, "x", 60, 70, "b");
     reject(&[a, b, one, other], 70);
 }
 
 #[test]
 fn a_read_during_a_write_may_see_it_or_not_but_not_go_back() {
     let write = put(0, "x", "a", 0, done(100));
-    let (old, new) = (get(1, "x", 10, 20, ""), get(1, "x", 30, 40, "a"));
+    let old = get(1, "x", 10, 20, "");
+    let new = get(1, "x", 30, 40, "a");
     accept(&[write.clone(), old, new]);
-    let (new, old) = (get(1, "x", 10, 20, "a"), get(1, "x", 30, 40, ""));
+    let new = get(1, "x", 10, 20, "a");
+    let old = get(1, "x", 30, 40, "");
     reject(&[write, new, old], 40);
 }
 
@@ -250,7 +255,8 @@ fn keys_that_scans_connect_cost_little_more_than_apart() {
     for round in 0..40u64 {
         let at = 100 * round;
         for process in 0..8u32 {
-            let (key, value) = (format!("k{}", process / 2), format!("{round}.{process}"));
+            let key = format!("k{}", process / 2);
+            let value = format!("{round}.{process}");
             history.push(ok(process, StoreOp::Put { key, value }, at, StoreRet::Done));
         }
         let pairs = (0..4).map(|key| (format!("k{key}"), format!("{}.{}", round, 2 * key))).collect();

@@ -212,7 +212,8 @@ impl Timeline {
     }
 
     fn others<'a>(&'a self, entries: &'a [Entry], placed: u32, read: u32, until: u64) -> Others<'a> {
-        let (head, keys) = (self.completed_head(), entries[placed as usize].keys);
+        let head = self.completed_head();
+        let keys = entries[placed as usize].keys;
         Others { timeline: self, entries, skipped: [placed, read], keys, until, head, node: self.next[head as usize] }
     }
 
@@ -292,13 +293,15 @@ impl Timeline {
     }
 
     fn unlink(&mut self, node: u32) {
-        let (previous, next) = (self.previous[node as usize], self.next[node as usize]);
+        let previous = self.previous[node as usize];
+        let next = self.next[node as usize];
         self.next[previous as usize] = next;
         self.previous[next as usize] = previous;
     }
 
     fn relink(&mut self, node: u32) {
-        let (previous, next) = (self.previous[node as usize], self.next[node as usize]);
+        let previous = self.previous[node as usize];
+        let next = self.next[node as usize];
         self.next[previous as usize] = node;
         self.previous[next as usize] = node;
     }

@@ -83,7 +83,8 @@ pub(super) struct Typed<'a, M: Model> {
 
 impl<'a, M: Model> Typed<'a, M> {
     pub(super) fn new(operations: &'a [Operation<M::Op, M::Ret>]) -> Self {
-        let (mut keys, mut by_id) = (Vec::with_capacity(operations.len()), Vec::with_capacity(operations.len()));
+        let mut keys = Vec::with_capacity(operations.len());
+        let mut by_id = Vec::with_capacity(operations.len());
         let mut id = |key| {
             by_id.push(key);
             by_id.len() - 1

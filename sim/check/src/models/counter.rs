@@ -97,7 +97,8 @@ impl Lookahead for Counter {
         others: impl Iterator<Item = &'a CounterOp>,
     ) -> bool {
         let CounterRet::Value(value) = ret else { return true };
-        let (mut least, mut most) = (i128::from(*state), i128::from(*state));
+        let mut least = i128::from(*state);
+        let mut most = i128::from(*state);
         for other in others {
             if let CounterOp::Add { by } | CounterOp::FetchAdd { by } = other {
                 least += i128::from(*by).min(0);

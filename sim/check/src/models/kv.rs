@@ -171,7 +171,8 @@ mod tests {
         assert_eq!(state, "ab");
         assert_eq!(Kv::describe(&append, Some(&KvRet::Done)), r#"append(x, "b")"#);
         let get = KvOp::Get { key: "x".into() };
-        let (right, wrong) = (KvRet::Value("ab".into()), KvRet::Value("a".into()));
+        let right = KvRet::Value("ab".into());
+        let wrong = KvRet::Value("a".into());
         assert_eq!(Kv::step(&state, &get, Some(&right)), Some("ab".to_string()));
         assert_eq!(Kv::step(&state, &get, Some(&wrong)), None);
         assert_eq!(Kv::describe(&get, Some(&wrong)), r#"get(x) -> "a""#);

@@ -177,7 +177,8 @@ impl ListObject {
         let mut order: Vec<(u64, usize)> =
             calls.iter().enumerate().filter_map(|(number, call)| Some((call.at?, number))).collect();
         sort::ascending(&mut order);
-        let (mut found_by, mut after) = (vec![Vec::new(); calls.len()], vec![Vec::new(); calls.len()]);
+        let mut found_by = vec![Vec::new(); calls.len()];
+        let mut after = vec![Vec::new(); calls.len()];
         let mut is_impossible = false;
         for &(_, number) in order.iter().rev() {
             let found: &[i64] = match calls[number].ret {
@@ -231,7 +232,8 @@ impl ListObject {
     /// Whether the operations can pop all the values. A value that no completed pop returned needs a pop with unknown
     /// outcome.
     fn may_pop(&self, operations: impl Iterator<Item = usize>, values: &[Added]) -> bool {
-        let (mut known, mut unknown) = (Vec::new(), 0);
+        let mut known = Vec::new();
+        let mut unknown = 0;
         for number in operations {
             match self.steps[number] {
                 Step::Pop(Some(value)) => known.extend(value),

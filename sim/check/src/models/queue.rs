@@ -117,7 +117,9 @@ struct QueueObject<'a> {
 
 impl<'a> QueueObject<'a> {
     fn new(calls: &'a [Call<'a, Queue>]) -> Self {
-        let (mut enqueues, mut dequeues, mut pending) = (BTreeMap::<i64, Vec<usize>>::new(), Vec::new(), Vec::new());
+        let mut enqueues = BTreeMap::<i64, Vec<usize>>::new();
+        let mut dequeues = Vec::new();
+        let mut pending = Vec::new();
         for (number, call) in calls.iter().enumerate() {
             match (call.op, call.ret, call.at) {
                 (QueueOp::Enqueue { value }, ..) => enqueues.entry(*value).or_default().push(number),
@@ -133,7 +135,8 @@ impl<'a> QueueObject<'a> {
         let times = |value: &i64| enqueues.get(value).map_or(0, Vec::len);
         let is_impossible = dequeued.iter().any(|(value, &count)| times(value) < count);
         let is_unique = !is_impossible && dequeued.keys().all(|value| times(value) == 1);
-        let (after, before_staying) = (BTreeMap::new(), Vec::new());
+        let after = BTreeMap::new();
+        let before_staying = Vec::new();
         let mut object = QueueObject { calls, after, before_staying, pending, is_unique, is_impossible };
         if is_unique {
             let enqueue = |value: i64| enqueues[&value][0];

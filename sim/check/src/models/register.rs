@@ -161,7 +161,8 @@ mod tests {
         let step = |held, op, ret: Option<RegisterRet>| {
             Register::step(&RegisterState(held), &op, ret.as_ref()).map(|held| held.0)
         };
-        let (read, cas) = (RegisterOp::Read, RegisterOp::Cas { expected: 1, new: 2 });
+        let read = RegisterOp::Read;
+        let cas = RegisterOp::Cas { expected: 1, new: 2 };
         let value = |v| Some(RegisterRet::Value(v));
         let swapped = |b| Some(RegisterRet::Swapped(b));
         assert_eq!(step(None, read.clone(), value(None)), Some(None));

@@ -315,7 +315,9 @@ impl Recording {
 impl Request {
     /// An open request of process 0 of a client, to an unknown server.
     pub fn new(client: &str, function: Function, key: &str, argument: Value, invoked: Moment) -> Request {
-        let (client, key, purpose) = (client.to_owned(), key.to_owned(), Purpose::Test);
+        let client = client.to_owned();
+        let key = key.to_owned();
+        let purpose = Purpose::Test;
         Request { client, process: 0, server: None, function, key, argument, purpose, invoked, completion: None }
     }
 

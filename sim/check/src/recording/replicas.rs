@@ -41,7 +41,8 @@ pub enum Agreement {
 /// The violation is `differ`. The result is undecided if a dump has failed, or if writes have not changed
 /// the dumps. A dump that prints the same for all data would otherwise always pass.
 pub fn check(recording: &Recording) -> Findings {
-    let (mut violations, mut undecided) = (Violations::default(), None);
+    let mut violations = Violations::default();
+    let mut undecided = None;
     for rounds in &recording.comparisons {
         let Some(round) = rounds.last() else {
             undecided = Some("the time ran out during the first dumps".to_owned());

@@ -72,7 +72,8 @@ pub fn duties<'r>(recording: &Recording, recovery: &'r Recovery) -> BTreeMap<Opt
     let mut all = BTreeMap::new();
     for server in servers.chain(recovery.servers.is_empty().then_some(None)) {
         let is_there = |at: Option<&str>| server.is_none() || at == server;
-        let (mut owed, mut met) = (BTreeSet::from([Duty::AnyOperation]), BTreeSet::new());
+        let mut owed = BTreeSet::from([Duty::AnyOperation]);
+        let mut met = BTreeSet::new();
         for request in recording.requests.iter().filter(|it| it.server.is_some() && is_there(it.server.as_deref())) {
             let accesses = request.accesses().into_iter().map(|(what, key)| Duty::Operation(key.to_owned(), what));
             if request.success().is_some() {

@@ -74,7 +74,8 @@ pub(super) fn broken_rules(changes: &Changes<'_>) -> Violations {
 }
 
 fn first_disagreement(numbered: &[Sighting<'_>]) -> Option<Violation> {
-    let (mut by_value, mut by_number) = (BTreeMap::new(), BTreeMap::new());
+    let mut by_value = BTreeMap::new();
+    let mut by_number = BTreeMap::new();
     let change = |sighting: &Sighting<'_>| describe(sighting.key, sighting.value, Numbers::default());
     for sighting in numbered {
         let Sighting { key, value, witness, .. } = sighting;
@@ -83,10 +84,13 @@ fn first_disagreement(numbered: &[Sighting<'_>]) -> Option<Violation> {
             let same_number = *by_number.entry((scale, scale.scope(key), number)).or_insert(sighting);
             // A key may be deleted many times.
             let text = if value.is_some() && known != number {
-                let (change, earlier) = (change(sighting), same_value.witness);
+                let change = change(sighting);
+                let earlier = same_value.witness;
                 format!("{change} has two {scale}s\n  {known} in {earlier}\n  {number} in {witness}")
             } else if (same_number.key, same_number.value) != (*key, *value) {
-                let (first, second, earlier) = (change(same_number), change(sighting), same_number.witness);
+                let first = change(same_number);
+                let second = change(sighting);
+                let earlier = same_number.witness;
                 format!("two changes have the {scale} {number}\n  {first} in {earlier}\n  {second} in {witness}")
             } else {
                 continue;

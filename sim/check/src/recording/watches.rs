@@ -42,7 +42,9 @@ pub fn check(recording: &Recording) -> Findings {
         return Findings::default();
     }
     let changes = Changes::of(recording, confirmed());
-    let (mut violations, mut undecided, mut streams) = (Violations::default(), None, Vec::new());
+    let mut violations = Violations::default();
+    let mut undecided = None;
+    let mut streams = Vec::new();
     for subscription in confirmed() {
         let audit = Audit::of(subscription, &changes);
         undecided = undecided.or_else(|| audit.long_silence());
@@ -195,7 +197,8 @@ impl<'r, 'c> Audit<'r, 'c> {
     /// The change of an access, if that is a write that has taken effect.
     fn write(&self, index: usize) -> Option<Change<'r>> {
         let access = self.changes.accesses[index];
-        let (key, invoked) = (&access.request.key, Some(access.request.invoked));
+        let key = &access.request.key;
+        let invoked = Some(access.request.invoked);
         let value = Some(access.request.written()?);
         Some(Change { key, value, numbers: access.numbers, invoked, deadline: access.deadline? })
     }
@@ -251,7 +254,8 @@ impl<'r, 'c> Audit<'r, 'c> {
     /// Describes a silence of more than [`PATIENCE_NS`] before the server has closed the subscription.
     fn long_silence(&self) -> Option<String> {
         let subscription = self.subscription;
-        let (confirmed, end) = (subscription.confirmed?, subscription.end.as_ref()?);
+        let confirmed = subscription.confirmed?;
+        let end = subscription.end.as_ref()?;
         let is_closed_by_server = end.result.as_ref().is_err_and(|failure| failure.cause != Cause::Corrupt);
         let is_undisturbed = end.fault_free_since.is_some_and(|since| since <= confirmed.ns);
         let change = self.missing.iter().min_by_key(|change| change.deadline)?;

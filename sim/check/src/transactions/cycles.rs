@@ -177,7 +177,8 @@ impl Search<'_> {
 
     /// The transactions of the cycle that was found, each with the kind of its dependency to the next.
     fn trace_back(&self, start: State) -> Vec<Step> {
-        let (mut steps, mut state) = (Vec::new(), start);
+        let mut steps = Vec::new();
+        let mut state = start;
         loop {
             let (before, kind) = self.before[place(state)].expect("it was reached");
             if kind != Auxiliary {

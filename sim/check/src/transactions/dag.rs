@@ -123,7 +123,8 @@ impl Dag {
 
     /// What reaches `start` from after the position of `end`.
     fn ancestors(&mut self, start: Vertex, end: Vertex) -> Vec<Vertex> {
-        let (mut reached, mut next) = (vec![start], 0);
+        let mut reached = vec![start];
+        let mut next = 0;
         while let Some(&vertex) = reached.get(next) {
             for &from in &self.predecessors[vertex as usize] {
                 self.steps += 1;

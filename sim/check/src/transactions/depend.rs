@@ -139,7 +139,8 @@ fn real_time(index: &Index, edges: &mut Edges) {
     let mut ended: Vec<(u64, Node)> = index.committed().filter_map(end).collect();
     invoked.sort_unstable();
     ended.sort_unstable();
-    let (mut ended, mut last) = (ended.into_iter().peekable(), None);
+    let mut ended = ended.into_iter().peekable();
+    let mut last = None;
     for (at, node) in invoked {
         if ended.peek().is_some_and(|(end, _)| *end < at) {
             let link = edges.node();

@@ -177,7 +177,8 @@ impl Found {
         let commits = self.steps.iter().filter_map(|step| index.transaction(step.node).status.committed_at());
         let at = commits.max().unwrap_or_default();
         let words = Explainer { index, found: &self, printer };
-        let (explanation, cycle) = (words.all() + &words.inference(), words.cycle());
+        let explanation = words.all() + &words.inference();
+        let cycle = words.cycle();
         let transactions = self.steps.iter().map(|step| step.node as usize).collect();
         Anomaly { at, transactions, explanation, cycle, class: self.class() }
     }
@@ -310,7 +311,8 @@ impl Explainer<'_> {
 
     /// `client-1, 1.2s to 1.3s: read 3: [1, 2], append 4 to 7`.
     fn transaction(&self, node: Node) -> String {
-        let (transaction, accesses) = (self.index.transaction(node), self.accesses(node));
+        let transaction = self.index.transaction(node);
+        let accesses = self.accesses(node);
         let end = match transaction.status {
             Status::Committed { at } => format!("to {}", (self.printer.time)(at)),
             Status::Aborted => "aborted".to_owned(),
@@ -325,7 +327,8 @@ impl Explainer<'_> {
 
     /// Describes an anomaly without a cycle.
     fn plain(&self) -> String {
-        let (key, value) = (self.found.key, self.found.value);
+        let key = self.found.key;
+        let value = self.found.value;
         match self.found.phenomenon {
             Phenomenon::Duplicate => format!("the value {value} of key {key} appears twice"),
             Phenomenon::Unwritten => format!("T1 read {value} of key {key}, which nobody wrote"),
@@ -353,9 +356,12 @@ impl Explainer<'_> {
     fn why(&self, n: usize) -> String {
         let steps = &self.found.steps;
         let after = (n + 1) % steps.len();
-        let (step, next) = (steps[n], steps[after].node);
-        let (a, b) = (format!("T{}", n + 1), format!("T{}", after + 1));
-        let (first, second) = (self.index.transaction(step.node), self.index.transaction(next));
+        let step = steps[n];
+        let next = steps[after].node;
+        let a = format!("T{}", n + 1);
+        let b = format!("T{}", after + 1);
+        let first = self.index.transaction(step.node);
+        let second = self.index.transaction(next);
         match step.kind {
             Kind::Session => format!("{} executed {a} first", (self.printer.process)(first.process)),
             Kind::RealTime => format!("{a} was committed before {b} began at {}", (self.printer.time)(second.invoked)),

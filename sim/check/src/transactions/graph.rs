@@ -228,7 +228,8 @@ impl Tarjan<'_> {
         // States on the path, each with the next of its edges.
         let mut path = vec![(self.enter(root), 0)];
         while let Some((state, edge)) = path.last_mut() {
-            let (state, edges) = (*state, self.graph.edges_of(state.0));
+            let state = *state;
+            let edges = self.graph.edges_of(state.0);
             if let Some(taken) = edges.get(*edge) {
                 *edge += 1;
                 let Some(to) = self.walks.step(state, *taken).filter(|to| within(to.0)) else { continue };

@@ -144,7 +144,8 @@ mod tests {
     #[test]
     fn the_common_level_is_implied_by_both() {
         let level = |isolation: Isolation| isolation.with(Order::Session);
-        let (repeatable, snapshot) = (level(Isolation::RepeatableRead), level(Isolation::SnapshotIsolation));
+        let repeatable = level(Isolation::RepeatableRead);
+        let snapshot = level(Isolation::SnapshotIsolation);
         assert_eq!(repeatable.common(snapshot), level(Isolation::MonotonicAtomicView));
         assert_eq!(
             snapshot.common(Isolation::Serializable.with(Order::Any)),

@@ -90,7 +90,8 @@ impl Unordered {
 /// Decides the levels that the anomalies `found` in `graph` do not violate, each within about `budget` steps. Returns
 /// the strongest levels that hold, and an anomaly for each of the weakest that no version order satisfies.
 pub(super) fn decide_all(index: &Index, graph: &Graph, found: &[Found], budget: u64) -> (Vec<Level>, Vec<Found>) {
-    let (mut witnessed, mut inferred) = (Vec::<Level>::new(), Vec::<Found>::new());
+    let mut witnessed = Vec::<Level>::new();
+    let mut inferred = Vec::<Found>::new();
     // Only read uncommitted allows this, but the version order that the graph has is then arbitrary.
     if found.iter().any(|found| found.phenomenon == Phenomenon::IncompatibleOrder) {
         return (witnessed, inferred);
@@ -294,7 +295,8 @@ impl<'a> Search<'a> {
 
     /// The dependencies that an order of two versions implies.
     fn edges(&self, pair: Pair) -> impl Iterator<Item = (Vertex, Vertex, Kind)> + use<'a> {
-        let ([earlier, later], walks) = (self.unordered.versions(pair), self.walks);
+        let [earlier, later] = self.unordered.versions(pair);
+        let walks = self.walks;
         let readers = earlier.readers.iter().filter(|reader| **reader != later.writer);
         let sources = [(earlier.writer, Kind::WriteWrite)].into_iter().chain(readers.map(|by| (*by, Kind::ReadWrite)));
         sources.flat_map(move |(from, kind)| edges(walks, from, later.writer, kind).map(move |(a, b)| (a, b, kind)))
@@ -303,7 +305,8 @@ impl<'a> Search<'a> {
     /// Monotonic atomic view needs no guesses (Biswas and Enea, "On the Complexity of Checking Transactional
     /// Consistency", OOPSLA 2019): what a transaction reads of a key follows the write of each one that it has observed.
     fn follow_observations(&mut self) -> Option<Found> {
-        let (index, unordered) = (self.index, self.unordered);
+        let index = self.index;
+        let unordered = self.unordered;
         for (reader, transaction) in index.committed() {
             let mut observed: Vec<Node> = Vec::new();
             for (key, later) in transaction.accesses.iter().filter_map(|access| unordered.read_by(index, access)) {
@@ -328,8 +331,8 @@ impl<'a> Search<'a> {
 
     /// The anomaly of one order of two versions, with that of the other order.
     fn inferred(&self, found: Found, assumed: Pair, otherwise: Found, is_direct: bool) -> Found {
-        let (key, values) =
-            (self.index.key(assumed.key), self.unordered.versions(assumed).map(|version| version.value));
+        let key = self.index.key(assumed.key);
+        let values = self.unordered.versions(assumed).map(|version| version.value);
         let inferred = Inferred { violates: vec![self.level], key, values, otherwise, is_direct };
         Found { order: self.level.order, inferred: Some(Box::new(inferred)), ..found }
     }

@@ -104,7 +104,8 @@ fn parse_etcd_line(line: &str) -> Event<RegisterOp, RegisterRet> {
     let bad = || -> ! { panic!("not a line of an etcd log: {line:?}") };
     let int = |text: &str| text.parse::<i64>().unwrap_or_else(|_| bad());
     let Some(rest) = line.strip_prefix("INFO  jepsen.util - ") else {
-        let (process, what) = (0, What::Nothing);
+        let process = 0;
+        let what = What::Nothing;
         return Event { process, what };
     };
     let fields: Vec<&str> = rest.split('\t').collect();
@@ -115,7 +116,8 @@ fn parse_etcd_line(line: &str) -> Event<RegisterOp, RegisterRet> {
         (":invoke", ":cas", pair) => {
             let pair = pair.trim_start_matches('[').trim_end_matches(']');
             let (expected, new) = pair.split_once(' ').unwrap_or_else(|| bad());
-            let (expected, new) = (int(expected), int(new));
+            let expected = int(expected);
+            let new = int(new);
             What::Invoked(RegisterOp::Cas { expected, new })
         }
         (":ok", ":read", "nil") => What::Ok(RegisterRet::Value(None)),
@@ -145,7 +147,9 @@ fn parse_kv_line(line: &str) -> Event<KvOp, KvRet> {
         field
     };
     let process = cut(", :type ").parse().unwrap_or_else(|_| bad());
-    let (kind, function, key) = (cut(", :f "), cut(", :key "), cut(", :value "));
+    let kind = cut(", :f ");
+    let function = cut(", :key ");
+    let key = cut(", :value ");
     let unquote = |text: &str| -> String {
         let inner = text.strip_prefix('"').and_then(|text| text.strip_suffix('"'));
         inner.unwrap_or_else(|| bad()).to_string()

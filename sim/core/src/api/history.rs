@@ -45,7 +45,8 @@ pub fn now_ns() -> u64 {
 /// digest.
 pub fn note_request(to: Option<&str>, text: impl FnOnce() -> String) {
     note(|| {
-        let (text, server) = (text(), to.map_or(String::new(), |to| format!(" to {to}")));
+        let text = text();
+        let server = to.map_or(String::new(), |to| format!(" to {to}"));
         (format!("request{server}: {text}"), Payload::Request { to: to.map(str::to_owned), text })
     });
 }

@@ -213,7 +213,8 @@ fn foreign(world: &World, socket: &UdpSocket) -> ! {
 
 impl Drop for UdpSocket {
     fn drop(&mut self) {
-        let (local, incarnation) = (self.local, self.incarnation);
+        let local = self.local;
+        let incarnation = self.incarnation;
         world::try_with(|world| {
             if world.kernel.live_incarnation(local.node) == Some(incarnation) {
                 let waker = world.node(local.node).sockets.unbind(local.port);

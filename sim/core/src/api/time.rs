@@ -126,7 +126,8 @@ pub struct SystemTime(i64);
 #[inline]
 #[doc(hidden)]
 pub fn wall_clock(world: &mut world::World) -> i64 {
-    let (here, now) = (world.kernel.here(), world.kernel.now);
+    let here = world.kernel.here();
+    let now = world.kernel.now;
     world.date.nanos().saturating_add(now as i64).saturating_add(world.kernel.clock(here).wall_error(now))
 }
 

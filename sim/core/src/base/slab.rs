@@ -157,7 +157,8 @@ mod tests {
     #[test]
     fn a_name_is_of_one_value_and_its_slot_of_many() {
         let mut slab = Slab::default();
-        let (a, b) = (slab.insert('a'), slab.insert('b'));
+        let a = slab.insert('a');
+        let b = slab.insert('b');
         assert_eq!((slab.get(a), slab.get(b)), (Some(&'a'), Some(&'b')));
         assert_eq!(slab.remove(a), Some('a'));
         assert_eq!((slab.contains(a), slab.len()), (false, 1));

@@ -34,7 +34,8 @@ pub enum Activity {
 /// run at a time. `cpu` is the CPU time that the run has used since the previous call, and is added to its
 /// [profile](super::Profile).
 pub fn activity(cpu: Duration) -> Activity {
-    let (is_in_simulator, is_in_check) = (progress::is_in_simulator(), progress::is_in_check());
+    let is_in_simulator = progress::is_in_simulator();
+    let is_in_check = progress::is_in_check();
     let consumer = match (is_in_simulator, is_in_check) {
         (true, _) => Some(Consumer::Simulator { call: None }),
         (false, true) => Some(Consumer::Checks),

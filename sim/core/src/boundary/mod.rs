@@ -99,7 +99,8 @@ const STACK: usize = 8 << 20;
 /// still exists.
 #[doc(hidden)]
 pub fn enter<R: Send>(config: Config, program: impl FnOnce() -> R + Send) -> Result<R, HarnessError> {
-    let (mut program, mut value) = (Some(program), None);
+    let mut program = Some(program);
+    let mut value = None;
     on_new_thread(config, &mut || value = program.take().map(|program| program()))?;
     Ok(value.expect("the program has run"))
 }

@@ -147,7 +147,8 @@ mod tests {
             (LockOp::Acquire { owner: 1 }, LockRet::Done),
             (LockOp::Release { owner: 1 }, LockRet::Succeeded(true)),
         ]);
-        let (key, value) = (String::from("\u{7}é"), String::from("Done"));
+        let key = String::from("\u{7}é");
+        let value = String::from("Done");
         let put = (StoreOp::Put { key: key.clone(), value: value.clone() }, StoreRet::Done);
         let get = (StoreOp::Get { key: key.clone() }, StoreRet::Value(Some(value.clone())));
         let scan = StoreOp::Scan { from: String::new(), to: "z".into(), limit: usize::MAX };

@@ -138,9 +138,11 @@ impl Sim {
         F: Future<Output = T> + 'static,
     {
         let result = Rc::new(JobResult::default());
-        let (code, out) = (Cell::new(Some(code)), result.clone());
+        let code = Cell::new(Some(code));
+        let out = result.clone();
         let node = self.node_in_role(ROLE, name, move || {
-            let (code, out) = (code.take(), out.clone());
+            let code = code.take();
+            let out = out.clone();
             async move {
                 if let Some(code) = code {
                     out.complete(code.await);
@@ -313,7 +315,9 @@ mod tests {
         let run = simulate(1, |sim| {
             let node = sim.node("node", || async {});
             let after = |ms| sim.spawn(node, time::sleep(Duration::from_millis(ms)));
-            let (slow, fast, never) = (after(20), after(10), after(500));
+            let slow = after(20);
+            let fast = after(10);
+            let never = after(500);
             let both = (sim.wait(fast, SECOND), sim.now_ns() / 1_000_000, sim.wait(slow, SECOND));
             sim.crash(node);
             sim.run_for(SECOND);

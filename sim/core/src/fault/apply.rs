@@ -239,7 +239,8 @@ fn switch(id: u32, fault: &Resolved, to: Switch) {
 
 /// Switches a fault of one node's CPU, clock, name server or disk. Returns the wakers of the tasks that can go on.
 fn switch_node(world: &mut World, id: u32, fault: &Resolved, node: NodeId, on: bool) -> Vec<Waker> {
-    let (now, sign) = (world.kernel.now, if on { 1 } else { -1 });
+    let now = world.kernel.now;
+    let sign = if on { 1 } else { -1 };
     match fault {
         Fault::Pause(_) if on => world.kernel.pause(node),
         Fault::Pause(_) => world.kernel.resume(node),

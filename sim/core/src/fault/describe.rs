@@ -123,7 +123,8 @@ impl<N> Nemesis<N> {
     /// Describes the nemesis; `list` formats its targets.
     #[doc(hidden)]
     pub fn describe(&self, list: impl Fn(&N) -> String) -> String {
-        let (name, nodes) = (self.name(), list(self.nodes()));
+        let name = self.name();
+        let nodes = list(self.nodes());
         match self {
             Nemesis::Halves(_) | Nemesis::Bridge(_) | Nemesis::Swizzle(_) => format!("{name} {nodes}"),
             Nemesis::CrashLoop { up, down, rolling: false, .. } => format!("{name} {nodes}, {up} up and {down} down"),

@@ -134,7 +134,8 @@ impl NemesisRun {
             Nemesis::Swizzle(nodes) => {
                 for &node in &nodes {
                     // Clogged in the first half, released in the second: each in an order of its own.
-                    let (from, until) = (draw().below(span / 2 + 1), span / 2 + draw().below(span / 2 + 1));
+                    let from = draw().below(span / 2 + 1);
+                    let until = span / 2 + draw().below(span / 2 + 1);
                     let others = || (0..all as u16).map(NodeId::new).filter(|other| *other != node).collect();
                     for fault in
                         [Fault::Clog { from: vec![node], to: others() }, Fault::Clog { from: others(), to: vec![node] }]
@@ -235,7 +236,8 @@ mod tests {
 
     /// At most `most` steps: time, fault and duration.
     fn steps(mut course: NemesisRun, most: usize) -> Vec<(u64, Fault<Vec<NodeId>>, u64)> {
-        let (mut at, mut all) = (course.first(), Vec::new());
+        let mut at = course.first();
+        let mut all = Vec::new();
         while all.len() < most {
             let step = course.next_step();
             all.push((at, step.fault, step.lasts));
@@ -274,7 +276,8 @@ mod tests {
 
     #[test]
     fn a_crash_loop_goes_on_and_a_rolling_one_takes_each_once() {
-        let (up, down) = (Time::from_nanos(70), Time::from_nanos(30));
+        let up = Time::from_nanos(70);
+        let down = Time::from_nanos(30);
         let all = steps(course(Nemesis::CrashLoop { nodes: nodes(2), up, down, rolling: false }, 1).unwrap(), 4);
         assert_eq!(all.iter().map(|step| step.0).collect::<Vec<_>>(), [0, 100, 200, 300]);
         assert!(all.iter().all(|step| step.1 == Fault::Crash(nodes(2)) && step.2 == 30));
@@ -291,7 +294,8 @@ mod tests {
             let all = steps(course(Nemesis::Swizzle(nodes(3)), seed).unwrap(), 99);
             assert_eq!(all.len(), 6);
             assert!(all.is_sorted_by_key(|step| step.0));
-            let (mut clogged, mut released) = (Vec::new(), Vec::new());
+            let mut clogged = Vec::new();
+            let mut released = Vec::new();
             for (at, fault, lasts) in all {
                 let end = at + lasts;
                 assert!(at <= 500 && (500..=1_000).contains(&end), "{at} {end}");

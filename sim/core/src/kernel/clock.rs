@@ -81,7 +81,8 @@ impl Clock {
         self.stepped = self.stepped.saturating_add(step);
         if drift_ppm != 0 {
             let shown = self.count(now);
-            (self.since, self.shown) = (now, shown);
+            self.since = now;
+            self.shown = shown;
             self.drift_ppm = self.drift_ppm.saturating_add(drift_ppm);
             if self.drift_ppm == 0 {
                 self.corrected = shown as i64 - now as i64;

@@ -105,7 +105,8 @@ impl Scheduler {
     /// The next slice of a thread. Its last one has ended.
     pub(super) fn slice(&self, task: &mut Task) -> Slice {
         task.slices = task.slices.saturating_add(1);
-        let (draw, longest) = (self.key.draw(task.entity, SLICES | u64::from(task.slices)), self.longest_slice());
+        let draw = self.key.draw(task.entity, SLICES | u64::from(task.slices));
+        let longest = self.longest_slice();
         let steps = 1 + draw.below(longest) as u32;
         match self.policy {
             Policy::Fifo => Slice::LONGEST,

@@ -199,7 +199,8 @@ impl Preemptions {
 
     /// Tells by its name whether a synchronizing instruction gets a breakpoint. The choice is the same on all nodes.
     pub fn choice_of_breakpoints(&self) -> impl Fn(&str) -> bool + use<> {
-        let (key, share) = (self.breakpoints, Probability::new(self.plan.breakpoints));
+        let key = self.breakpoints;
+        let share = Probability::new(self.plan.breakpoints);
         let listed = self.plan.preemptions.iter().flatten().map(|listed| hash_bytes(listed.at.as_bytes()));
         let listed = BTreeSet::from_iter(listed);
         move |name| {
@@ -210,7 +211,8 @@ impl Preemptions {
 
     /// Tells whether a plain load or store gets a breakpoint, given its address and the number of all of them.
     pub fn choice_of_accesses(&self) -> impl Fn(u64, usize) -> bool + use<> {
-        let (key, share) = (self.breakpoints, self.plan.memory_breakpoints);
+        let key = self.breakpoints;
+        let share = self.plan.memory_breakpoints;
         move |address, count| key.draw(address, 1).unit() < share.min(MAX_ACCESSES / count as f64)
     }
 
@@ -244,7 +246,8 @@ impl Preemptions {
             self.spend(node, site.kind, now, lasts)?
         };
         if self.happened.len() <= MAX_LISTED {
-            let (on, at) = (node_name.to_owned(), site.name.to_owned());
+            let on = node_name.to_owned();
+            let at = site.name.to_owned();
             self.happened.push(ListedPreemption { on, at, hit, lasts: Time::from_nanos(lasts) });
         }
         Some(Preempted { lasts, is_stall })

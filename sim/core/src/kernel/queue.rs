@@ -237,7 +237,8 @@ impl Queue {
         assert!((len..SLOTS).all(|n| self.list.key(n) == VACANT.key), "a slot outside of the list is not vacant");
 
         let listed = self.list.slots.iter().filter(|entry| entry.key != VACANT.key);
-        let (mut pending, mut cancelled) = (0, 0);
+        let mut pending = 0;
+        let mut cancelled = 0;
         for entry in listed.chain(&self.heap) {
             match entry.event {
                 Event::Timer(timer) if is_pending(timer) => pending += 1,

@@ -178,7 +178,8 @@ impl Kernel {
 
     #[cold]
     fn record_wake(&mut self, id: TaskId) {
-        let (by, now) = (self.current.task, self.now);
+        let by = self.current.task;
+        let now = self.now;
         if let Some(causes) = self.causes() {
             causes.woke(id.cast(), by.cast(), now);
         }

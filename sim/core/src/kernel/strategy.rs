@@ -162,7 +162,8 @@ mod tests {
         let key = Seed(seed).key(Purpose::Schedule, "");
         let mut strategy = Strategy::draw(policy, key);
         let hit = |step: u64| {
-            let (thread, site) = ((NodeId(0), 100), 1000 + step);
+            let thread = (NodeId(0), 100);
+            let site = 1000 + step;
             Hit { thread, site, kind: SiteKind::Own, number: 1, draw: key.draw(site, 1) }
         };
         let steps = (1..=64).filter(|step| strategy.decide(key, hit(*step)).is_some()).collect();

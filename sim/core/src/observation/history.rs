@@ -252,7 +252,8 @@ impl History {
             /// When the operation that has not ended was invoked.
             open: Option<u64>,
         }
-        let (mut kinds, mut error) = (Map::<&str, OfKind>::new(), None);
+        let mut kinds = Map::<&str, OfKind>::new();
+        let mut error = None;
         for index in indexes {
             let entry = &self.entries[index];
             let of_kind = kinds.entry(entry.kind).or_default();

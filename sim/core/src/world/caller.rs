@@ -72,7 +72,8 @@ fn walk_stack(mut visit: impl FnMut(&Symbol, String) -> ControlFlow<()>) {
 
 /// Finds the caller of the code in the files that `is_callee` accepts.
 pub(super) fn caller_of(is_callee: fn(&str) -> bool) -> Caller {
-    let (mut caller, mut is_below) = (Caller::default(), false);
+    let mut caller = Caller::default();
+    let mut is_below = false;
     walk_stack(|symbol, file| {
         if is_callee(&file) {
             is_below = true;
@@ -240,12 +241,11 @@ mod tests {
 
     #[test]
     fn a_panic_belongs_to_the_library_that_the_adapter_called() {
-        let (bytes, log, api) = (
-            "/registry/src/x/bytes-1/src/lib.rs",
-            "/registry/src/x/db-2/src/log.rs",
-            "/registry/src/x/db-2/src/lib.rs",
-        );
-        let (own, std) = ("/me/adapter/src/main.rs", "/rustc/1/library/core/src/time.rs");
+        let bytes = "/registry/src/x/bytes-1/src/lib.rs";
+        let log = "/registry/src/x/db-2/src/log.rs";
+        let api = "/registry/src/x/db-2/src/lib.rs";
+        let own = "/me/adapter/src/main.rs";
+        let std = "/rustc/1/library/core/src/time.rs";
         let of = |files: &[&str]| {
             Backtrace(files.iter().map(|&file| (String::new(), Site { file: file.to_owned(), line: 1 })).collect())
         };

@@ -145,7 +145,8 @@ fn call<T: ?Sized>(Subscription { owner, scope, listener }: &Subscription<T>, ki
 pub(crate) fn note(group: Option<GroupId>, note: &dyn Any) {
     let kind = note.type_id();
     let found = try_with(|world| {
-        let (current, listeners) = (world.kernel.current, &world.listeners.notes);
+        let current = world.kernel.current;
+        let listeners = &world.listeners.notes;
         let first = listeners.iter().position(|(of, _)| *of == kind)?;
         current.alive.then(|| (world.moment(current.node, group), listeners.clone(), first))
     });
@@ -157,7 +158,8 @@ pub(crate) fn note(group: Option<GroupId>, note: &dyn Any) {
 
 /// Reports an event of the running node. Does nothing outside of a simulation.
 pub(crate) fn observe(kind: &'static EventKind, group: Option<GroupId>, event: &dyn AnyEvent) {
-    let (hash, shown) = (event.hashed(), Shown::of(event));
+    let hash = event.hashed();
+    let shown = Shown::of(event);
     let observed = try_with(|world| {
         let moment = world.next_observation(group)?;
         world.record_event(kind, &moment, hash, shown);
@@ -174,7 +176,8 @@ pub(crate) fn observe(kind: &'static EventKind, group: Option<GroupId>, event: &
 
 /// As [`observe`], for an event without a type.
 pub(crate) fn observe_named(name: &str, event: &dyn AnyEvent) {
-    let (hash, shown) = (event.hashed(), Shown::of(event));
+    let hash = event.hashed();
+    let shown = Shown::of(event);
     let observed = try_with(|world| {
         let moment = world.next_observation(None)?;
         *world.probes.named_events.entry(name.to_owned()).or_default() += 1;
@@ -189,7 +192,8 @@ pub(crate) fn observe_named(name: &str, event: &dyn AnyEvent) {
 
 /// Reports an event of the simulator about `node`: a boot or a crash.
 pub(super) fn announce<E: Event>(node: NodeId, event: &E) {
-    let (hash, shown) = (event.hashed(), Shown::of(event));
+    let hash = event.hashed();
+    let shown = Shown::of(event);
     let found = with(|world| {
         let moment = world.moment(node, None);
         world.record_event(E::kind(), &moment, hash, shown);
@@ -208,7 +212,8 @@ pub(super) fn announce<E: Event>(node: NodeId, event: &E) {
 #[cold]
 fn fail(owner: &'static str, scope: Scope, moment: &Moment, violation: &Violation) {
     with(|world| {
-        let (node, group) = (world.name_of(moment.node), world.group_name(moment.group));
+        let node = world.name_of(moment.node);
+        let group = world.group_name(moment.group);
         // A group that is named after the node's role adds no information.
         let is_default =
             scope == Scope::System || world.nodes.get(moment.node.index()).is_some_and(|node| node.role == group);

@@ -73,7 +73,8 @@ impl World {
             Crash::Process | Crash::Power => return None,
         };
         self.record_with(node, Kind::Node, |_| (text.to_owned(), Payload::Down(down)));
-        let (killed, wiped) = (crash == Crash::Process, crash == Crash::Disk);
+        let killed = crash == Crash::Process;
+        let wiped = crash == Crash::Disk;
         if is_up {
             self.effects.ops_in_flight_at_crash += self.history.in_flight();
             self.history.retire_processes_of(node);
@@ -171,7 +172,8 @@ pub fn end() {
 pub fn begin_phase(phase: Phase) {
     super::profile::set_phase(phase);
     let foreign = with(|world| {
-        let (now, config) = (world.kernel.now, world.disks.config.during(phase));
+        let now = world.kernel.now;
+        let config = world.disks.config.during(phase);
         world.net.begin_phase(now, phase);
         let mut wakers = Vec::new();
         for disk in &mut world.disks.by_node {

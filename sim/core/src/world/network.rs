@@ -190,7 +190,9 @@ pub(super) fn is_bare_ack(message: &Message) -> bool {
 fn segment_of(message: &Message) -> (Segment, &[u8]) {
     let (Header { from, to, flags, seq, ack, window, .. }, data) =
         Header::decode(message.from.port, message.to.port, &message.payload);
-    let (source, destination, len) = (from.ip(), to.ip(), data.len() as u32);
+    let source = from.ip();
+    let destination = to.ip();
+    let len = data.len() as u32;
     (Segment { source, destination, flags, seq: seq as u32, ack: ack as u32, window, len }, data)
 }
 

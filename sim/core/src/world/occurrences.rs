@@ -24,7 +24,8 @@ pub fn listen_to_occurrences(needed: Watch, listener: Option<OccurrenceListener>
         assert!(world.listeners.watch.covers(&needed), "the run has not prepared for these occurrences");
         // The programs that are yet to be loaded must get the breakpoints of those that are running.
         let Watch { functions, first_calls, .. } = std::mem::take(&mut world.listeners.watch);
-        (world.listeners.watch, world.listeners.occurrences) = (Watch { functions, first_calls, ..needed }, listener);
+        world.listeners.watch = Watch { functions, first_calls, ..needed };
+        world.listeners.occurrences = listener;
     });
 }
 

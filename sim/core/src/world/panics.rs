@@ -55,7 +55,8 @@ pub(super) fn record(info: &PanicHookInfo<'_>) {
         return fatal::report_double_panic(first, second);
     }
     let place = info.location().map(|at| {
-        let (file, backtrace) = (at.file().to_owned(), backtrace_from(at.file()));
+        let file = at.file().to_owned();
+        let backtrace = backtrace_from(at.file());
         Box::new(Place { file, line: at.line(), column: at.column(), backtrace, before })
     });
     context(|context| context.last_panic.set(Some(Panic { place, ..panic })));
@@ -115,7 +116,8 @@ impl Panic {
     pub fn failure(&self, check: Option<&str>, now: u64, whose: &str) -> Failure {
         let kind =
             |file: &str, message| FailureKind::Panic { check: check.map(str::to_owned), file: file.into(), message };
-        let (constant, text) = (constant_part(&self.text, self.is_literal), format!("{whose} panicked at {self}"));
+        let constant = constant_part(&self.text, self.is_literal);
+        let text = format!("{whose} panicked at {self}");
         let Some(place) = &self.place else { return Failure::new(kind("?", constant), now, text) };
         let (file, line) = place.backtrace.culprit((&place.file, place.line));
         // A frame of a backtrace has no column.

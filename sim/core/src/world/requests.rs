@@ -79,7 +79,8 @@ impl World {
             (socket.local, socket.peer(), socket.is_accepted)
         });
         let Some(peer) = peer.ok().filter(|_| !data.is_empty()) else { return write(self) };
-        let (from, to) = (node.port(local.port()), self.node_at(peer.ip()).unwrap_or(node).port(peer.port()));
+        let from = node.port(local.port());
+        let to = self.node_at(peer.ip()).unwrap_or(node).port(peer.port());
 
         if let Some(request) = self.mutations.requests.streams.remove(&(to, from)) {
             if self.mutates(Mutation::RepliesLost) {

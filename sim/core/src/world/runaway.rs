@@ -41,7 +41,8 @@ impl World {
     /// Begins the next window, and fails the run if the last window was shorter than a second.
     #[cold]
     pub(super) fn next_window(&mut self) {
-        let (now, budget) = (self.kernel.now, self.window.budget);
+        let now = self.kernel.now;
+        let budget = self.window.budget;
         let next = Window {
             budget,
             began_ns: now,

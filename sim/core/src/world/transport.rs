@@ -155,8 +155,8 @@ impl World {
         let mut ends = Vec::new();
         for node in &self.nodes {
             for (socket, port, peer) in node.net_stack.tcp.iter().flat_map(|tcp| tcp.stack.connected()) {
-                let (local, remote) =
-                    (node.id.port(port), self.node_at(peer.ip()).unwrap_or(node.id).port(peer.port()));
+                let local = node.id.port(port);
+                let remote = self.node_at(peer.ip()).unwrap_or(node.id).port(peer.port());
                 if is_wanted(local, remote) || is_wanted(remote, local) {
                     ends.push(ConnectionEnd { node: node.id, socket });
                 }

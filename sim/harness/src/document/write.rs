@@ -23,8 +23,10 @@ fn write_table(text: &mut String, prefix: &str, table: &Table) {
     sort::by_key(&mut entries, |(key, _)| key.span().start);
     let mut nested = String::new();
     for (key, value) in entries {
-        let (key, value) = (quoted_key(key.get_ref()), value.get_ref());
-        let (path, inline) = (format!("{prefix}{key}"), value.to_string());
+        let key = quoted_key(key.get_ref());
+        let value = value.get_ref();
+        let path = format!("{prefix}{key}");
+        let inline = value.to_string();
         let (header, tables) = match value.as_array() {
             Some(elements) => (format!("[[{path}]]"), elements.iter().map(|it| it.get_ref().as_table()).collect()),
             None => (format!("[{path}]"), value.as_table().map(|table| vec![table])),

@@ -39,7 +39,8 @@ impl Work {
                 "work",
                 Scope::System,
                 Rc::new(move |moment, _| {
-                    let (at, mut done) = (moment.node.index(), done.borrow_mut());
+                    let at = moment.node.index();
+                    let mut done = done.borrow_mut();
                     let length = done.len().max(at + 1);
                     done.resize(length, 0);
                     done[at] += 1;
@@ -98,7 +99,8 @@ impl Measures {
         let name = self.work.as_ref().map_or(balance::MESSAGES, |work| &work.name);
         metrics.balance = balance::of(name, &nodes, self.work.is_some());
         for (name, [part, rest]) in &self.shares {
-            let (part, rest) = (part.of_all(), rest.of_all());
+            let part = part.of_all();
+            let rest = rest.of_all();
             if part + rest > 0 {
                 let share = (part as f64 / (part + rest) as f64 * SCALE).round() as u64;
                 metrics.shares.entry((*name).to_owned()).or_default().record(share);

@@ -133,7 +133,8 @@ mod tests {
 
     #[test]
     fn what_is_in_order_is_visible_when_the_last_one_has_come_so_far() {
-        let (mut log, mut spans) = (InOrder::default(), Spans::default());
+        let mut log = InOrder::default();
+        let mut spans = Spans::default();
         for key in [7, 8, 9] {
             spans.begin(&moment(3, 100), key);
         }
@@ -154,7 +155,8 @@ mod tests {
 
     #[test]
     fn who_must_have_it_may_change() {
-        let (mut log, mut spans) = (InOrder::default(), Spans::default());
+        let mut log = InOrder::default();
+        let mut spans = Spans::default();
         spans.begin(&moment(3, 0), 7);
         log.placed(&spans, 7, 1);
         log.reached(&mut spans, &moment(0, 10), 1);
@@ -168,7 +170,8 @@ mod tests {
 
     #[test]
     fn who_has_lost_it_does_not_have_it() {
-        let (mut log, mut spans) = (InOrder::default(), Spans::default());
+        let mut log = InOrder::default();
+        let mut spans = Spans::default();
         spans.begin(&moment(3, 0), 7);
         log.require(&mut spans, &moment(0, 0), [NodeId(0), NodeId(1)]);
         log.placed(&spans, 7, 1);
@@ -182,7 +185,8 @@ mod tests {
 
     #[test]
     fn what_is_sent_again_has_its_first_position() {
-        let (mut log, mut spans) = (InOrder::default(), Spans::default());
+        let mut log = InOrder::default();
+        let mut spans = Spans::default();
         spans.begin(&moment(3, 0), 7);
         log.require(&mut spans, &moment(0, 0), [NodeId(0)]);
         log.placed(&spans, 7, 1);

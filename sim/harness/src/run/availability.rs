@@ -30,7 +30,8 @@ impl Prepared<'_> {
     /// The successful operations of the clients that match a glob, each from invocation to completion.
     fn successes(&self, history: &History, clients: &str) -> Vec<Range<u64>> {
         let spans = history.entries().iter().filter_map(|entry| {
-            let (node, (at, how)) = (&self.nodes[entry.node.index()], entry.ended?);
+            let node = &self.nodes[entry.node.index()];
+            let (at, how) = entry.ended?;
             (how == Ended::Ok && node.role != OPERATOR && glob_matches(clients, &node.name))
                 .then_some(entry.invoked..at)
         });

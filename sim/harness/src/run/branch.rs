@@ -87,7 +87,8 @@ impl Prepared<'_> {
     }
 
     fn stop_at_event(&self, name: &str, nth: u64) {
-        let (injector, seen) = (self.injector.clone(), Cell::new(0));
+        let injector = self.injector.clone();
+        let seen = Cell::new(0);
         let count = move || {
             seen.update(|seen| seen + 1);
             // The events of a lookahead are not those of the run.
@@ -144,7 +145,8 @@ impl Branch<'_> {
         self.leave_scenario();
 
         let result = Rc::new(Cell::new(None));
-        let (running, ended) = (runtime.run_command(command, user.clone()), result.clone());
+        let running = runtime.run_command(command, user.clone());
+        let ended = result.clone();
         let task = async move {
             ended.set(Some(running.await));
             world::with(|world| world.kernel.halted = true);

@@ -34,7 +34,8 @@ pub(super) struct Judged<'a> {
 impl<'a> Ended<'a> {
     pub(super) fn judge(mut self) -> Judged<'a> {
         let take_failures = || world::with(|world| std::mem::take(&mut world.failures.found));
-        let (prepared, finished) = (&self.prepared, &self.finished);
+        let prepared = &self.prepared;
+        let finished = &self.finished;
         let mut failures = take_failures();
         let expect = &prepared.run.plan.expect;
         let is_declared = |failure: &Failure| failure.matches_any(&expect.fails);
@@ -116,7 +117,8 @@ impl<'a> Ended<'a> {
         if !world::with(|world| world.is_checked(name)) {
             return Vec::new();
         }
-        let (end, _busy) = (self.finished.end_ns, world::progress::Busy::in_check());
+        let end = self.finished.end_ns;
+        let _busy = world::progress::Busy::in_check();
         vec![match panics::catch(|| check(&self.finished)) {
             Ok(Ok(Verdict::Pass)) => return Vec::new(),
             Ok(Ok(Verdict::Fail(found))) => {

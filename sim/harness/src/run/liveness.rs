@@ -28,7 +28,9 @@ pub(super) fn await_workloads(run: &Prepared<'_>, mut deadline: u64, running: &R
         return deadlock(running.left.get(), &running.clients.borrow());
     }
     let left = running.clients.borrow().clone();
-    let (tried, clients, within) = (watch.describe(&left), names(&left), Time::from_nanos(bound));
+    let tried = watch.describe(&left);
+    let clients = names(&left);
+    let within = Time::from_nanos(bound);
     let text = format!("the {phase} workloads of {} did not finish within {within:#}\n{tried}", clients.join(", "));
     fail(FailureKind::Unfinished { phase, clients }, text);
 }
@@ -49,7 +51,8 @@ pub(super) fn await_progress(run: &Prepared<'_>, quiet: Time, main: &Running) {
     if !live {
         return deadlock(without.len(), &without);
     }
-    let (tried, clients) = (watch.describe(&without), names(&without));
+    let tried = watch.describe(&without);
+    let clients = names(&without);
     let who = clients.join(", ");
     let text = format!("{who} completed no operation within {quiet:#} after everything was healed\n{tried}");
     fail(FailureKind::NoProgress { clients }, text);
@@ -72,7 +75,8 @@ pub(super) fn await_write(run: &Prepared<'_>, healed: u64, deadline: u64, main: 
     if is_done() || world::has_failed() || !has_writes(&|entry| entry.invoked >= healed) {
         return;
     }
-    let (tried, quiet) = (watch.describe(&clients), Time::from_nanos(deadline - healed));
+    let tried = watch.describe(&clients);
+    let quiet = Time::from_nanos(deadline - healed);
     let text = format!("no write succeeded within {quiet:#} after everything was healed\n{tried}");
     fail(FailureKind::NoProgress { clients: names(&clients) }, text);
 }

@@ -251,8 +251,10 @@ impl Ended<'_> {
 
     /// The settings that cause faults without a `[[fault]]` entry, as far as the file itself has them.
     fn of_settings(&self) -> impl Iterator<Item = Obligation> {
-        let (plan, draft) = (&self.prepared.run.plan, self.prepared.run.scenario.draft());
-        let (network, disk) = (plan.network.get_ref(), &plan.disk);
+        let plan = &self.prepared.run.plan;
+        let draft = self.prepared.run.scenario.draft();
+        let network = plan.network.get_ref();
+        let disk = &plan.disk;
         let settings = [
             ("crash_states", plan.crash_states.is_some(), STATES_OPENED),
             ("run.failpoints", plan.run.failpoints, "failpoints.fired"),
@@ -276,7 +278,8 @@ impl Ended<'_> {
     /// A workload is attempted on each of its clients. It takes effect unless that client has invoked operations in the
     /// workload's phase, and none has succeeded.
     fn of_workload(&self, workload: &WorkloadTable) -> Obligation {
-        let (history, nodes) = (&self.finished.history, &self.prepared.nodes);
+        let history = &self.finished.history;
+        let nodes = &self.prepared.nodes;
         let (setup, later) = history.entries().split_at(history.entries().len() - history.after_setup().count());
         let entries = match workload.phase {
             Phase::Setup => Some(setup),

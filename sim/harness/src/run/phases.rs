@@ -146,7 +146,8 @@ impl<'a> Prepared<'a> {
 
     /// Runs the main phase and the quiet one. Returns the time of the heal, if the run gets there.
     fn later_phases(&self, clients: &Clients) -> Result<Option<u64>, ScenarioError> {
-        let (table, injector) = (&self.run.plan.run, &self.injector);
+        let table = &self.run.plan.run;
+        let injector = &self.injector;
         world::begin_phase(Phase::Main);
         system::faults::begin_main(self.has_background_faults());
         injector.begin_main(table.main.nanos());
@@ -179,7 +180,8 @@ impl<'a> Prepared<'a> {
 
     /// Whether links or disks fail at random in the main phase.
     fn has_background_faults(&self) -> bool {
-        let (network, disk) = (self.run.plan.network.get_ref(), &self.run.plan.disk);
+        let network = self.run.plan.network.get_ref();
+        let disk = &self.run.plan.disk;
         let links = [*network, network.patched(&network.clients)].map(|link| link.loss);
         let disks = [disk.read_error, disk.write_error, disk.sync_error, disk.corrupt_read, disk.misdirect];
         links.iter().chain(&disks).any(|probability| *probability > 0.0)
@@ -236,7 +238,8 @@ impl<'a> Prepared<'a> {
     fn end_lines(&self) {
         for node in (0..self.nodes.len() as u16).map(NodeId::new) {
             for process in world::programs(node).into_iter().filter(|process| process.has_abandoned_line()) {
-                let (ending, deadline) = (process.clone(), world::now() + self.run.plan.run.quiet.nanos());
+                let ending = process.clone();
+                let deadline = world::now() + self.run.plan.run.quiet.nanos();
                 let task = async move {
                     ending.end_line();
                     world::with(|world| world.kernel.halted = true);
@@ -278,7 +281,8 @@ impl<'a> Prepared<'a> {
             if let Some(healed) = healed_ns.filter(|_| self.loss().is_none()) {
                 self.count_availability(&history, &(healed - self.run.plan.run.main.nanos()..healed), &mut counters);
             }
-            let (nodes, budget) = (self.nodes.clone(), self.run.plan.run.check_budget);
+            let nodes = self.nodes.clone();
+            let budget = self.run.plan.run.check_budget;
             let held_probes = world.probes.held();
 
             // A probe is a counter only if an expectation names it.

@@ -167,7 +167,8 @@ impl<'a> Run<'a> {
         let Run { system, scenario, plan, .. } = self;
         let instance = system.instantiate(plan.system_params()).map_err(|error| scenario.system_error(plan, &error))?;
         let instance: Rc<dyn Instance> = Rc::from(instance);
-        let (nodes, client_role) = (instance.nodes(), instance.client_role());
+        let nodes = instance.nodes();
+        let client_role = instance.client_role();
         self.check(instance.as_ref(), &nodes)?;
         world::with(|world| {
             for node in &nodes {
@@ -193,7 +194,8 @@ impl<'a> Run<'a> {
         world::watch(watch);
         let strike = execution.restart.as_ref().map(|restart| restart.strike.clone());
         let points = self.points(instance.clone(), &nodes, injector.clone(), reseed, strike);
-        let (interim, setup_cpu) = (Interim::new(), Duration::ZERO);
+        let interim = Interim::new();
+        let setup_cpu = Duration::ZERO;
         Ok(Prepared { run: self, instance, nodes, measures, injector, interim, points, setup_cpu, attempt: None })
     }
 

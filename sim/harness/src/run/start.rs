@@ -21,7 +21,8 @@ impl Judged<'_> {
         if let Some(problem) = setup::take_timeout() {
             return Some(problem);
         }
-        let (prepared, history) = (&self.ended.prepared, &self.ended.finished.history);
+        let prepared = &self.ended.prepared;
+        let history = &self.ended.finished.history;
         let Failure { kind, signature, explanation, .. } = self.failures.first()?;
         let is_of_program =
             matches!(kind, FailureKind::Program { .. } | FailureKind::ProgramDeadlock { .. } | FailureKind::NotReady);

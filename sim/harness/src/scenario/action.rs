@@ -173,7 +173,8 @@ impl<'de> Visitor<'de> for WeightedVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Weighted, A::Error> {
-        let (mut weight, mut what) = (1, None);
+        let mut weight = 1;
+        let mut what = None;
         while let Some(key) = map.next_key_seed(KeySeed { alternative: true, taken: what.is_some() })? {
             match key {
                 Key::Fault(name) => what = Some(What::Fault(read_variant(name, &mut map)?)),

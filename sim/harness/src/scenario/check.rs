@@ -211,7 +211,8 @@ impl Names<'_> {
                 }
                 Awaited::Sent(pattern) | Awaited::Delivered(pattern) => self.messages(pattern, span),
                 Awaited::SyscallEntry(_) | Awaited::SyscallExit(_) | Awaited::Function(_) if runtime.is_none() => {
-                    let (key, system) = (awaited.key(), &self.description.name);
+                    let key = awaited.key();
+                    let system = &self.description.name;
                     let problem = Diagnostic::error(format!("`{key}` needs a program"));
                     let problem = problem.at(self.find(span, Item::Key(key))).label(format!("`{system}` runs none"));
                     self.report(problem.help("wait for one of its events or messages instead"));

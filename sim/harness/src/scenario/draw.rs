@@ -263,7 +263,8 @@ impl Draws {
                 let alternatives = value.get_ref().get("one_of").and_then(|all| all.get_ref().as_array());
                 *value = alternatives.expect("the index was drawn from this array")[index].clone();
                 // Draws inside the other alternatives have no effect.
-                let (all, chosen) = (format!("{path}.one_of["), format!("{path}.one_of[{}]", index + 1));
+                let all = format!("{path}.one_of[");
+                let chosen = format!("{path}.one_of[{}]", index + 1);
                 self.made.retain(|(path, _)| !path.starts_with(&all) || path.starts_with(&chosen));
                 document::from_value::<toml::Value>(value).map(|value| value.to_string()).unwrap_or_default()
             }
@@ -347,7 +348,8 @@ impl Pick {
     }
 
     fn time(self, low: Time, high: Time) -> Time {
-        let (low, high) = (low.nanos(), high.nanos());
+        let low = low.nanos();
+        let high = high.nanos();
         let Pick::LogUniform(_) = self else { return Time::from_nanos(self.natural(low, high)) };
         // Counted in nanoseconds, most powers of two above zero would be too short to matter.
         let nanos = self.natural(if low == 0 { high / 1000 } else { low }, high);
@@ -408,8 +410,8 @@ fn bounds(name: &str, argument: &Spanned<Value>) -> Result<Bounds, Diagnostic> {
     };
     let malformed = |end: &Spanned<Value>| malformed(end.span(), "expected a duration such as \"50ms\"");
     if [low_text, high_text].iter().any(|text| text.starts_with(['-', '+'])) {
-        let (from, to) =
-            (read(low_text).ok_or_else(|| malformed(low))?, read(high_text).ok_or_else(|| malformed(high))?);
+        let from = read(low_text).ok_or_else(|| malformed(low))?;
+        let to = read(high_text).ok_or_else(|| malformed(high))?;
         return Ok(Bounds::Offsets(from, to));
     }
     Ok(Bounds::Times(read(low_text).ok_or_else(|| malformed(low))?, read(high_text).ok_or_else(|| malformed(high))?))

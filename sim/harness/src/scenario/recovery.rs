@@ -118,7 +118,8 @@ impl Recovery {
     }
 
     fn recover(&mut self, tree: &mut Table, error: &ReadError) {
-        let (path, unit) = (&error.path[..], unit(&error.path));
+        let path = &error.path[..];
+        let unit = unit(&error.path);
         let is_excused =
             error.missing_key().is_some_and(|key| self.excused.contains(&(offset(tree, path), key.to_owned())));
         let is_follow_up = is_excused || value(tree, path).is_some_and(|value| self.incomplete.contains(&value.span()));

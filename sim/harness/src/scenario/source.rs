@@ -111,7 +111,8 @@ pub(super) fn read_regular(path: &Path) -> io::Result<String> {
 
 /// Reads at most [`MAX_MIB`], since the path may be that of a disk image or of a device without an end.
 fn read_text(path: &Path) -> io::Result<String> {
-    let (limit, mut bytes) = (MAX_MIB << 20, Vec::new());
+    let limit = MAX_MIB << 20;
+    let mut bytes = Vec::new();
     if File::open(path)?.take(limit + 1).read_to_end(&mut bytes)? as u64 > limit {
         return Err(io::Error::other(format!("expected at most {MAX_MIB} MiB, found more")));
     }

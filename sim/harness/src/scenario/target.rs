@@ -189,7 +189,9 @@ impl FromStr for Target {
 
 /// The parts between separators that are not within parentheses.
 fn split(text: &str, separator: char) -> Vec<&str> {
-    let (mut depth, mut from, mut parts) = (0, 0, Vec::new());
+    let mut depth = 0;
+    let mut from = 0;
+    let mut parts = Vec::new();
     for (at, c) in text.char_indices() {
         match c {
             '(' => depth += 1,

@@ -148,7 +148,8 @@ impl Linter<'_, '_> {
             ("preemptions", run.preemptions.is_some()),
             ("spin_loops", !run.spin_loops.is_empty()),
         ];
-        let (name, is_native) = (&self.description.name, self.description.executables.is_empty());
+        let name = &self.description.name;
+        let is_native = self.description.executables.is_empty();
         for (key, _) in keys.into_iter().filter(|(_, is_set)| *is_set) {
             let Some(place) = key_at(self.warnings.tree, &["run", key]) else { continue };
             self.note(place, "programs", is_native, || {
@@ -161,10 +162,12 @@ impl Linter<'_, '_> {
 
     /// Warns of the conditions of known failures that name nothing.
     fn known(&mut self, instance: &dyn Instance) {
-        let (plan, places) = (self.plan, self.warnings.places);
+        let plan = self.plan;
+        let places = self.warnings.places;
         let Some(list) = value_at(self.warnings.tree, &["expect", "known"]).map(Spanned::span) else { return };
         let place = |key: &str| places.first_from(list.start, Item::Key(key)).unwrap_or(list.clone());
-        let (counters, settings) = (self.counters(), plan.settings(instance));
+        let counters = self.counters();
+        let settings = plan.settings(instance);
         for known in &plan.expect.known {
             for name in known.needs.keys() {
                 let is_counted = counters.contains(name) || EVENTS.iter().any(|event| event.name == name);
@@ -410,7 +413,8 @@ impl Linter<'_, '_> {
     }
 
     fn partition(&mut self, groups: &[Targets], within: &Range<usize>) {
-        let (mut taken, mut names) = (Set::new(), Set::new());
+        let mut taken = Set::new();
+        let mut names = Set::new();
         for (index, group) in groups.iter().enumerate() {
             let all = self.cluster.len();
             let is_taken = |target: &Target| match (target, self.cluster.nodes_of(target)) {
@@ -467,7 +471,8 @@ impl Linter<'_, '_> {
     }
 
     fn expectations(&mut self, table: &str, expected: &std::collections::BTreeMap<String, Bounds>) {
-        let (plan, mut known) = (self.plan, self.counters());
+        let plan = self.plan;
+        let mut known = self.counters();
         known.push(DECLARED.to_owned());
         let probes = PROBES.iter().filter(|probe| matches!(probe.kind, ProbeKind::Sometimes | ProbeKind::Reachable));
         let actions = || plan.faults.iter().flat_map(|rule| rule.what.get_ref().all());

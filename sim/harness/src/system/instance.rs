@@ -123,7 +123,8 @@ impl<S: System> DynSystem for S {
         let mut of = |tasks: &[Task<S::Params>]| {
             tasks.iter().map(|task| (task.name.clone(), (task.args_schema)(generator))).collect()
         };
-        let (workloads, actions) = (of(&manifest.workloads), of(&manifest.actions));
+        let workloads = of(&manifest.workloads);
+        let actions = of(&manifest.actions);
         Schemas { params: generator.subschema_for::<S::Params>(), workloads, actions }
     }
 

@@ -96,7 +96,9 @@ impl Test {
 
 /// Makes the run of each seed, until one fails. Vacuous runs are a failure only if most runs are.
 fn first_failure(seeds: RangeInclusive<u64>, run: &dyn Fn(u64) -> Ran) -> Option<Failed> {
-    let (mut runs, mut vacuous, mut first_vacuous) = (0, 0, None);
+    let mut runs = 0;
+    let mut vacuous = 0;
+    let mut first_vacuous = None;
     for seed in seeds {
         let first = run(seed);
         if Settings::of_process().verify {

@@ -50,7 +50,8 @@ impl Test {
         let scenario = Scenario::of(&draft).map_err(|error| error.to_string())?;
         let names: Vec<String> = systems.iter().map(|system| system.description().name).collect();
         let Some(system) = names.iter().position(|name| name == scenario.system()).map(|at| systems[at]) else {
-            let (found, expected) = (scenario.system(), names.join(", "));
+            let found = scenario.system();
+            let expected = names.join(", ");
             return Err(format!("`{file}` names the system `{found}`, expected one of the test's systems: {expected}"));
         };
         validate(system, &scenario).map_err(|error| error.to_string())?;
@@ -148,7 +149,8 @@ fn files(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
-        let (name, path) = (PathBuf::from(entry.file_name()), entry.path());
+        let name = PathBuf::from(entry.file_name());
+        let path = entry.path();
         if entry.file_type()?.is_dir() {
             found.extend(files(&path)?.iter().map(|file| name.join(file)));
         } else if name.extension().is_some_and(|extension| extension == "toml") && path.is_file() {

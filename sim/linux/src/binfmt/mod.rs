@@ -60,7 +60,8 @@ pub(crate) fn set_up(mut program: Spawn) -> Result<Rc<ProcessTree>, LoadError> {
             LoadError::Program(format!("the root directory `{}` has no command `{command}`: {help}", root.display()))
         })?;
         let program = ProcessTree::settings(&mut tree);
-        (program.started_as, program.path) = (Some(named), real);
+        program.started_as = Some(named);
+        program.path = real;
     }
     Ok(tree)
 }
@@ -136,7 +137,8 @@ impl Invocation {
         stream: u32,
         stack_limit: u64,
     ) -> Result<Loaded, LoadError> {
-        let (_passthrough, _busy) = (Passthrough::begin(), Busy::in_simulator());
+        let _passthrough = Passthrough::begin();
+        let _busy = Busy::in_simulator();
         let linker = self.linker(tree)?;
         if self.exe.file.contents.sanitizer() == Some(Sanitizer::Address) {
             add_asan_defaults(&mut self.exe.env);

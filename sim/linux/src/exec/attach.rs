@@ -46,7 +46,8 @@ pub(super) fn note_start(program: &Spawn) {
 pub(crate) async fn run(command: Vec<String>, user: Rc<dyn UserStreams>) -> Result<i32, String> {
     let attachment = Attachment::new(user);
     let main = start(command, &attachment)?;
-    let (mut waited, mut reply_time) = (Duration::ZERO, REPLY_TIME);
+    let mut waited = Duration::ZERO;
+    let mut reply_time = REPLY_TIME;
     while waited < TIME_LIMIT {
         if attachment.with_user(|user| user.take_interrupt()) {
             main.tree.processes().iter().for_each(|process| process.send(SigInfo::from_init(libc::SIGINT)));
@@ -111,7 +112,8 @@ fn needs_input(main: &Process, attachment: &Attachment, may_get_reply: bool) -> 
         Awaited::File(file, _) => file.upgrade().is_some_and(|file| file.downcast::<Attached>().is_some()),
         _ => false,
     };
-    let (mut has_reader, mut has_other_work) = (attachment.readers.is_watched(), false);
+    let mut has_reader = attachment.readers.is_watched();
+    let mut has_other_work = false;
     for thread in main.tree.processes().iter().flat_map(|process| process.threads()) {
         let Some(awaited) = thread.awaited() else {
             has_other_work = true;

@@ -29,7 +29,8 @@ pub(super) fn hit_dispatch(thread: &Thread, memory: &VirtualMemory, slices: &mut
     let runtime = memory.space().and_then(|space| space.python_runtime(thread.context().instruction()));
     let kind = if runtime.is_some() { SiteKind::Bytecode } else { SiteKind::Own };
     if let (Some(lasts), Some(runtime)) = (slices.hit(thread, Site { name, kind }), runtime) {
-        let (futexes, id) = (process.futexes.clone(), process.id);
+        let futexes = process.futexes.clone();
+        let id = process.id;
         task::spawn(async move {
             // A thread that has just been woken needs a moment to begin its wait.
             time::sleep(Duration::from_nanos(lasts / 2)).await;

@@ -105,7 +105,8 @@ impl Pollable for Rc<Epoll> {
     }
 
     fn assert_invariants(&self) {
-        let (items, ready) = (self.items.borrow(), self.ready.borrow());
+        let items = self.items.borrow();
+        let ready = self.ready.borrow();
         let listed: BTreeSet<_> = ready.iter().map(Rc::as_ptr).collect();
         assert!(listed.len() == ready.len(), "an item is on the ready list of epoll twice");
         for ((Fd(fd), _), item) in items.iter() {

@@ -28,7 +28,8 @@ pub(crate) fn read(host: &Executables, root: &Path) -> Result<Option<Arc<Owners>
     let path = root.join(OWNERS);
     let Ok(Found { entry: Entry::File(file), .. }) = files::status(host, &path, Links::Keep) else { return Ok(None) };
     let unreadable = |error| format!("cannot read `{}`: {error}", path.display());
-    let (contents, hash) = (file.read().map_err(unreadable)?, file.hash().map_err(unreadable)?);
+    let contents = file.read().map_err(unreadable)?;
+    let hash = file.hash().map_err(unreadable)?;
     let mut parsed = PARSED.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(known) = parsed.get(&hash) {
         return Ok(Some(known.clone()));
@@ -44,6 +45,7 @@ pub(crate) fn read(host: &Executables, root: &Path) -> Result<Option<Arc<Owners>
 fn parse(record: &str) -> Option<(String, (u32, Owner))> {
     let mut fields = record.splitn(4, ' ');
     let mut number = |radix| u32::from_str_radix(fields.next()?, radix).ok();
-    let (mode, owner) = (number(8)? & 0o7777, Owner { user: number(10)?, group: number(10)? });
+    let mode = number(8)? & 0o7777;
+    let owner = Owner { user: number(10)?, group: number(10)? };
     Some((fields.next()?.to_owned(), (mode, owner)))
 }

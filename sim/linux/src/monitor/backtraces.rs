@@ -52,7 +52,8 @@ pub(crate) fn show(frames: &[Frame]) -> String {
 
 /// The frames of each thread, innermost first. There are none once the process has ended.
 fn backtraces(process: &Process, contexts: &[Context]) -> Vec<Vec<Frame>> {
-    let (_passthrough, _busy) = (Passthrough::begin(), Busy::in_simulator());
+    let _passthrough = Passthrough::begin();
+    let _busy = Busy::in_simulator();
     process.memory().space().map_or(Vec::new(), |space| space.backtraces(&contexts.iter().collect::<Vec<_>>()))
 }
 
@@ -178,7 +179,8 @@ pub(crate) fn record_preemption(thread: &Thread, away: Time, site: Option<&str>)
         return;
     }
     let (frame, goroutine) = thread.process.memory().space().map_or((None, None), |space| {
-        let (_passthrough, _busy) = (Passthrough::begin(), Busy::in_simulator());
+        let _passthrough = Passthrough::begin();
+        let _busy = Busy::in_simulator();
         let context = thread.context();
         (space.find_frame(&context, is_own), space.running_goroutine(&context))
     });

@@ -133,6 +133,7 @@ fn fail(process: &Process, why: &str) {
     }
     goroutines::record(process);
     let text = format!("is deadlocked: {why}{}", describe_threads(process));
-    let (program, node) = (process.name().to_string(), node::this().name().to_string());
+    let program = process.name().to_string();
+    let node = node::this().name().to_string();
     fail_run(process, FailureKind::ProgramDeadlock { program, node }, &text);
 }

@@ -15,7 +15,8 @@ use crate::time::monotonic;
 
 /// All goroutines with their stacks. There are none in a program in another language, or once the process has ended.
 pub(super) fn all(process: &Process) -> Vec<Goroutine> {
-    let (_passthrough, _busy) = (Passthrough::begin(), Busy::in_simulator());
+    let _passthrough = Passthrough::begin();
+    let _busy = Busy::in_simulator();
     let contexts = Vec::from_iter(process.threads().iter().map(|thread| thread.context().clone()));
     process.memory().space().map_or(Vec::new(), |space| space.goroutines(&Vec::from_iter(&contexts)))
 }

@@ -73,11 +73,13 @@ impl Credentials {
 
     /// Changes the user ids, with the effects that this has on the capabilities.
     pub(crate) fn set_user(&mut self, new: Ids) {
-        let (old, sets) = (std::mem::replace(&mut self.user, new), &mut self.capabilities);
+        let old = std::mem::replace(&mut self.user, new);
+        let sets = &mut self.capabilities;
         if old.has(0) && !new.has(0) {
             sets.ambient = 0;
             if !sets.are_kept {
-                (sets.permitted, sets.effective) = (0, 0);
+                sets.permitted = 0;
+                sets.effective = 0;
             }
         }
         match ((old.effective, new.effective), (old.file_system, new.file_system)) {
@@ -92,7 +94,8 @@ impl Credentials {
     /// Those with which access(2) checks a path.
     pub(crate) fn of_real_user(&self) -> Credentials {
         let mut real = self.clone();
-        (real.user.file_system, real.group.file_system) = (self.user.real, self.group.real);
+        real.user.file_system = self.user.real;
+        real.group.file_system = self.group.real;
         real.capabilities.effective = if self.user.real == 0 { self.capabilities.permitted } else { 0 };
         real
     }

@@ -67,8 +67,10 @@ impl ProcessTable {
 
 impl Process {
     fn assert_relations(&self, table: &ProcessTable) {
-        let (id, relations) = (self.id, &self.relations);
-        let (group, session) = (relations.group.get(), relations.session.get());
+        let id = self.id;
+        let relations = &self.relations;
+        let group = relations.group.get();
+        let session = relations.session.get();
         let is_in_one_session = table.group(group).iter().all(|member| member.relations.session.get() == session);
         assert!(is_in_one_session, "the process group {group} is in several sessions");
         assert!(session != id || group == id, "process {id} leads a session, but not a group");
@@ -200,7 +202,8 @@ mod tests {
     #[test]
     fn a_stale_waiter_is_not_reported_as_a_deadlock() {
         let error = error_of("exec cat", |thread| {
-            let (key, waker) = (thread.private_futex(Ptr::NULL), thread.task.waker.borrow().clone());
+            let key = thread.private_futex(Ptr::NULL);
+            let waker = thread.task.waker.borrow().clone();
             let waiter = Waiter {
                 key,
                 bits: ANY_BITS,

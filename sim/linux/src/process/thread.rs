@@ -360,7 +360,8 @@ impl Thread {
 
     /// The name that prctl(2) and `/proc` show. It has at most 15 bytes.
     pub(crate) fn command_name(&self) -> String {
-        let (own, of_process) = (self.name.borrow(), self.process.name());
+        let own = self.name.borrow();
+        let of_process = self.process.name();
         let name = if own.is_empty() { &*of_process } else { &**own };
         name[..name.floor_char_boundary(15)].to_owned()
     }

@@ -491,7 +491,8 @@ impl Child {
         let process = self.process().await;
         let (holder, held) = oneshot::channel();
         process.tree.test.as_ref()?.hold.set(Some(holder));
-        let (mut held, mut ended) = (pin!(held), pin!(process.ended()));
+        let mut held = pin!(held);
+        let mut ended = pin!(process.ended());
         poll_fn(|cx| match held.as_mut().poll(cx) {
             Poll::Ready(release) => Poll::Ready(release.ok()),
             Poll::Pending => ended.as_mut().poll(cx).map(|_| None),

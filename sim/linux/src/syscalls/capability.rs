@@ -36,7 +36,8 @@ pub(super) fn capget(thread: &Thread, header: Ptr<[i32; 2]>, into: Ptr<[u32; 3]>
 pub(super) fn capset(thread: &Thread, header: Ptr<[i32; 2]>, from: Ptr<[u32; 3]>) -> Result<()> {
     let (words, id) = read_header(thread, header)?;
     require([0, thread.id].contains(&id), EPERM)?;
-    let (low, high) = (thread.read(from)?, if words == 2 { thread.read(from.at(1))? } else { [0; 3] });
+    let low = thread.read(from)?;
+    let high = if words == 2 { thread.read(from.at(1))? } else { [0; 3] };
     // Linux ignores the capabilities that it does not know.
     let join = |set: usize| (u64::from(high[set]) << 32 | u64::from(low[set])) & ((2 << CAP_LAST_CAP) - 1);
     let [effective, permitted, inheritable] = std::array::from_fn(join);

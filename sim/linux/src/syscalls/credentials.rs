@@ -51,14 +51,16 @@ pub(super) fn getresid(thread: &Thread, kind: Kind, into: [Ptr<u32>; 3]) -> Resu
 
 /// setuid(2) and setgid(2).
 pub(super) fn setid(thread: &Thread, kind: Kind, id: i32) -> Result<()> {
-    let (old, id) = (kind.of(thread), given(id).ok_or(EINVAL)?);
+    let old = kind.of(thread);
+    let id = given(id).ok_or(EINVAL)?;
     let new = if kind.may_take_any(thread) { Ids::all(id) } else { Ids { effective: id, file_system: id, ..old } };
     kind.change(thread, new, id == old.real || id == old.saved)
 }
 
 /// setreuid(2) and setregid(2).
 pub(super) fn setreid(thread: &Thread, kind: Kind, ids: [i32; 2]) -> Result<()> {
-    let (old, [real, effective]) = (kind.of(thread), ids.map(given));
+    let old = kind.of(thread);
+    let [real, effective] = ids.map(given);
     let mut new = Ids { real: real.unwrap_or(old.real), ..Ids::all(effective.unwrap_or(old.effective)) };
     if real.is_none() && effective.is_none_or(|id| id == old.real) {
         new.saved = old.saved;
@@ -68,7 +70,8 @@ pub(super) fn setreid(thread: &Thread, kind: Kind, ids: [i32; 2]) -> Result<()> 
 
 /// setresuid(2) and setresgid(2).
 pub(super) fn setresid(thread: &Thread, kind: Kind, ids: [i32; 3]) -> Result<()> {
-    let (old, [real, effective, saved]) = (kind.of(thread), ids.map(given));
+    let old = kind.of(thread);
+    let [real, effective, saved] = ids.map(given);
     let effective = effective.unwrap_or(old.effective);
     let new = Ids { real: real.unwrap_or(old.real), saved: saved.unwrap_or(old.saved), ..Ids::all(effective) };
     kind.change(thread, new, old.has(new.real) && old.has(new.effective) && old.has(new.saved))

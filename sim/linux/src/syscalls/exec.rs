@@ -54,8 +54,8 @@ pub(super) async fn execveat(thread: &Thread, name: PathArg, [args, env]: [Ptr<u
         let Some(interpreter) = invocation.pass_to_interpreter() else {
             let stream = random_stream(process.id, process.execs.get() + 1);
             let is_sanitized = invocation.exe.file.contents.sanitizer().is_some();
-            let (credentials, stack) =
-                (thread.credentials_after_exec(attributes), process.limits.soft(libc::RLIMIT_STACK));
+            let credentials = thread.credentials_after_exec(attributes);
+            let stack = process.limits.soft(libc::RLIMIT_STACK);
             let loaded = match invocation.load(&process.tree, credentials, stream, stack) {
                 // Linux would have run this executable, so the report must say why the simulator has not.
                 Err(LoadError::Program(why)) if is_sanitized => return Err(decline(why, EPERM)),

@@ -117,7 +117,8 @@ pub(super) fn signalfd(thread: &Thread, fd: Fd, signals: SignalSet, flags: i32) 
 
 /// Whether a thread has the permission to send a signal to a process: see kill(2).
 fn may_signal(sender: &Thread, process: &Process, signal: i32) -> bool {
-    let (own, other) = (sender.credentials().user, process.user.get());
+    let own = sender.credentials().user;
+    let other = process.user.get();
     sender.process.id == process.id
         || [own.real, own.effective].iter().any(|id| [other.real, other.saved].contains(id))
         || sender.is_capable(CAP_KILL)
@@ -145,7 +146,8 @@ fn send(sender: &Thread, process: &Process, target: Option<i32>, info: SigInfo) 
 }
 
 pub(super) fn kill(thread: &Thread, id: i32, signal: i32) -> Result<()> {
-    let (sender, table) = (&thread.process, thread.process.table());
+    let sender = &thread.process;
+    let table = thread.process.table();
     // kill(2) selects one process, the caller's group, all other processes, or the group `-id`.
     let targets = match id {
         1.. => vec![pid::target(thread, id)?],

@@ -50,7 +50,8 @@ pub(super) async fn faccessat(thread: &Thread, name: PathArg, wanted: i32, flags
     if flags & libc::AT_EACCESS == 0 {
         thread.set_credentials(own.of_real_user());
     }
-    let (file, caller) = (name.existing(thread, flags), thread.caller());
+    let file = name.existing(thread, flags);
+    let caller = thread.caller();
     thread.set_credentials(own);
 
     let file = file?;
@@ -101,7 +102,8 @@ fn may_set_group_id(thread: &Thread, group: u32) -> bool {
 }
 
 pub(super) async fn chmod(thread: &Thread, file: Resolved, mut mode: u32) -> Result<()> {
-    let (found, caller) = (file.metadata().await?, thread.caller());
+    let found = file.metadata().await?;
+    let caller = thread.caller();
     // The mode of a symbolic link cannot be changed.
     require(!found.is_symlink(), EOPNOTSUPP)?;
     require(caller.acts_as_owner(found.attributes), EPERM)?;
@@ -113,7 +115,8 @@ pub(super) async fn chmod(thread: &Thread, file: Resolved, mut mode: u32) -> Res
 
 /// chown(2). Without `CAP_CHOWN`, the owner of a file can only give it to one of its own groups.
 pub(super) async fn chown(thread: &Thread, file: Resolved, user: i32, group: i32) -> Result<()> {
-    let (found, caller) = (file.metadata().await?, thread.caller());
+    let found = file.metadata().await?;
+    let caller = thread.caller();
     let old = caller.owner_of(found.attributes);
     let new = Owner { user: given(user).unwrap_or(old.user), group: given(group).unwrap_or(old.group) };
     let stays_own = [old.user, new.user] == [caller.ids.user; 2] && (new == old || caller.is_in_group(new.group));
@@ -152,8 +155,10 @@ pub(super) async fn utimensat(thread: &Thread, name: PathArg, times: Option<[Tim
         0..SECOND => Ok(Some(seconds.saturating_mul(SECOND).saturating_add(nanos))),
         _ => Err(EINVAL),
     });
-    let (atime, mtime) = (atime?, mtime?);
-    let (attributes, caller) = (file.metadata().await?.attributes, thread.caller());
+    let atime = atime?;
+    let mtime = mtime?;
+    let attributes = file.metadata().await?.attributes;
+    let caller = thread.caller();
     if !caller.acts_as_owner(attributes) {
         // Whoever may write to a file may set both of its times to the present.
         require(times.iter().all(|time| time.nanos == UTIME_NOW), EPERM)?;

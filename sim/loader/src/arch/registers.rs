@@ -51,13 +51,16 @@ impl Registers {
     /// The registers of a thread that has not run yet.
     pub(crate) fn new(instruction: usize, stack: usize, fs: usize) -> Registers {
         let mut general = [0; 18];
-        (general[RIP], general[RSP]) = (instruction, stack);
+        general[RIP] = instruction;
+        general[RSP] = stack;
         Registers { general, fs, mxcsr: MXCSR, fcw: FCW, vectors: Box::new(Vectors([0; _])), is_trapped: false }
     }
 
     /// Resets the control words, and discards the saved vector registers, so that the next switch clears them.
     pub(crate) fn reset_vectors(&mut self) {
-        (self.mxcsr, self.fcw, self.is_trapped) = (MXCSR, FCW, false);
+        self.mxcsr = MXCSR;
+        self.fcw = FCW;
+        self.is_trapped = false;
     }
 
     /// The general registers, with the flags reduced to [`PROGRAM_FLAGS`].

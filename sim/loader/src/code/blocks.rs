@@ -54,7 +54,8 @@ pub(super) fn blocks(file: &MappedFile, functions: &[Function<'_>]) -> Vec<Range
         // Whether the previous instruction can fall through to the next.
         let mut is_reachable = true;
         for instruction in code {
-            let (start, end) = (instruction.ip(), instruction.next_ip());
+            let start = instruction.ip();
+            let end = instruction.next_ip();
             let is_padding = match instruction.mnemonic() {
                 Mnemonic::Int3 | Mnemonic::Hlt => true,
                 Mnemonic::Nop => !is_reachable,

@@ -73,7 +73,8 @@ impl OneShots {
 
         // Programs map whole pages, so the copy also needs the bytes around each executable segment.
         for load in elf.loads().filter(|load| load.p_flags(Le) & PF_X == PF_X) {
-            let (start, len) = (load.p_offset(Le) as usize, load.p_filesz(Le) as usize);
+            let start = load.p_offset(Le) as usize;
+            let len = load.p_filesz(Le) as usize;
             let end = (start + len).next_multiple_of(PAGE).min(original.len());
             let pages = (start - start % PAGE).min(end)..end;
             bytes[pages.clone()].copy_from_slice(&original[pages]);

@@ -63,7 +63,8 @@ fn without_types(mut rest: &str) -> String {
             && let Some(operator) = operator_at(rest)
         {
             name += operator.trim_end();
-            (rest, has_parameters) = (&rest[operator.len()..], true);
+            rest = &rest[operator.len()..];
+            has_parameters = true;
         } else if let Some(closure) = rest.strip_prefix("{closure#") {
             // The two manglings of Rust name a closure differently.
             name += "{{closure}}";

@@ -48,7 +48,8 @@ impl AddressSpace {
         write: impl FnOnce(Memory) -> Result<(), BadAddress>,
     ) -> Result<(), i32> {
         let (range, area) = self.area_at(address).ok_or(libc::ENOEXEC)?;
-        let (range, protection) = (range.clone(), area.protection);
+        let range = range.clone();
+        let protection = area.protection;
         self.mprotect(range.start, range.len(), PROT_READ | PROT_WRITE)?;
         write(self.memory()).map_err(|BadAddress| libc::ENOEXEC)?;
         self.mprotect(range.start, range.len(), protection)

@@ -60,7 +60,8 @@ pub(super) fn unshare() -> io::Result<()> {
 fn sparse_copy(original: &File) -> io::Result<File> {
     let copy = mutable_memory_file()?;
     copy.set_len(original.metadata()?.len())?;
-    let (from, to) = (original.as_raw_fd(), copy.as_raw_fd());
+    let from = original.as_raw_fd();
+    let to = copy.as_raw_fd();
     // SAFETY: the arguments are integers, so the call accesses no memory. It moves the file offset, which the parent
     // shares, but nothing reads or writes these files at that offset.
     let seek = |offset, whence| match unsafe { libc::lseek(from, offset, whence) } {
@@ -76,7 +77,8 @@ fn sparse_copy(original: &File) -> io::Result<File> {
             start => start?,
         };
         end = seek(start, libc::SEEK_HOLE)?;
-        let (mut read, mut written) = (start, start);
+        let mut read = start;
+        let mut written = start;
         while read < end {
             // SAFETY: both pointers refer to local offsets, which the call advances.
             let copied =
@@ -95,7 +97,9 @@ fn map_copy(line: &str, copies: &BTreeMap<u64, RawFd>) -> Option<()> {
     let [addresses, permissions, offset, _device, inode, ..] = Vec::from_iter(line.split(' '))[..] else { return None };
     let hexadecimal = |digits| usize::from_str_radix(digits, 16).ok();
     let (start, end) = addresses.split_once('-')?;
-    let (start, end, offset) = (hexadecimal(start)?, hexadecimal(end)?, hexadecimal(offset)?);
+    let start = hexadecimal(start)?;
+    let end = hexadecimal(end)?;
+    let offset = hexadecimal(offset)?;
     let descriptor = *copies.get(&inode.parse().ok()?)?;
 
     // The permissions look like `rw-s`, where `s` stands for a shared mapping and `p` for a private one.

@@ -71,7 +71,8 @@ impl Subject {
             let start = arena.start + draw(arena.len() / unit) * unit;
             start..arena.end.min(start + (1 + draw(6)) * unit)
         };
-        let (range, target) = (draw_range(), draw_range());
+        let range = draw_range();
+        let target = draw_range();
         let protection = [PROT_NONE, PROT_READ, READ_WRITE, READ_WRITE][draw(4)];
         let has_hole = self.protections.gaps(&range).next().is_some();
         match draw(9) {
@@ -160,7 +161,8 @@ fn change_at_random(seed: u64, unit: usize) {
         assert_host_agrees(&subject.space, &arena);
         match draw(12) {
             0 if count < 5 => {
-                let (protections, bytes) = (subject.protections.clone(), subject.bytes.clone());
+                let protections = subject.protections.clone();
+                let bytes = subject.bytes.clone();
                 let child = Subject { space: subject.space.fork().unwrap(), protections, bytes };
                 subjects.push(child);
             }

@@ -52,7 +52,8 @@ impl Context {
             let saved = &self.registers.vectors;
             vectors.0[LEGACY_REGISTERS].copy_from_slice(&saved.0[LEGACY_REGISTERS]);
             for (bit, range) in arch::extended_components() {
-                let (from, to) = (&saved.0[range.clone()], &mut vectors.0[range.clone()]);
+                let from = &saved.0[range.clone()];
+                let to = &mut vectors.0[range.clone()];
                 if saved.components() & bit != 0 && from != to {
                     to.copy_from_slice(from);
                     components |= bit;

@@ -83,7 +83,8 @@ fn threads_and_processes_are_refused() {
     refused("pthread_create", "use `seedbed::task::spawn`", || drop(std::thread::Builder::new().spawn(|| ())));
     // Here the refusal is the first failure, and std's panic the second.
     refused("pthread_create", "use `seedbed::task::spawn`", || drop(std::thread::spawn(|| ())));
-    let (call, instead) = ("posix_spawnp", "add a node");
+    let call = "posix_spawnp";
+    let instead = "add a node";
     refused(call, instead, || drop(Command::new("true").stdin(std::process::Stdio::null()).status()));
 }
 

@@ -130,9 +130,12 @@ fn causes_are_messages_wakes_spawns_timers_and_the_polls_of_a_task() {
     let records = recorded(3, served);
     let place = |kind, text| find(&records, kind, text).0;
     let boot = place(Kind::Node, "boot");
-    let (asked, arrived) = (place(Kind::Send, "#3"), place(Kind::Recv, "#3"));
-    let (granted, slept) = (place(Kind::Event, "token: 5"), place(Kind::Event, "token: 9"));
-    let (answered, first) = (place(Kind::Recv, "#4"), place(Kind::Recv, "#2"));
+    let asked = place(Kind::Send, "#3");
+    let arrived = place(Kind::Recv, "#3");
+    let granted = place(Kind::Event, "token: 5");
+    let slept = place(Kind::Event, "token: 9");
+    let answered = place(Kind::Recv, "#4");
+    let first = place(Kind::Recv, "#2");
     for (cause, effect) in [
         (boot, slept),
         (boot, granted),
@@ -166,7 +169,8 @@ fn a_datagram_that_waited_in_its_mailbox_led_to_what_followed() {
         });
         sim.run_for(Duration::from_millis(50));
     });
-    let (sent, granted) = (find(&records, Kind::Send, "#1").0, find(&records, Kind::Event, "token: 7").0);
+    let sent = find(&records, Kind::Send, "#1").0;
+    let granted = find(&records, Kind::Event, "token: 7").0;
     assert!(led_to(&records, sent, granted));
     assert_eq!(records[sent].text, "#1 -> lazy:1 1 bytes");
 }

@@ -61,7 +61,8 @@ fn an_aborted_task_does_not_use_up_the_turn_of_the_next() {
                     let until = time::now() + ms(1);
                     let victim = Rc::new(task::spawn(async move { time::sleep_until(until).await }));
                     for i in 0..4 {
-                        let (count, victim) = (count.clone(), victim.clone());
+                        let count = count.clone();
+                        let victim = victim.clone();
                         task::spawn(async move {
                             time::sleep_until(until).await;
                             if i == 0 {

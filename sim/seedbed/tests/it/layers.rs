@@ -62,12 +62,14 @@ fn upward<'a>(layers: &Layers, file: &Path, code: &'a str) -> Vec<&'a str> {
 
 /// The lines below a root module that import upwards. `edit` makes the paths in a file relative to that module.
 fn upward_below(root_file: &Path, edit: impl Fn(String) -> String) -> Vec<String> {
-    let (root, layers) = (root_file.parent().unwrap(), layers(root_file));
+    let root = root_file.parent().unwrap();
+    let layers = layers(root_file);
     let files = sources(root);
     assert!(files.len() > 40);
     let mut wrong = Vec::new();
     for path in files.iter().filter(|path| *path != root_file) {
-        let (file, code) = (path.strip_prefix(root).unwrap(), edit(fs::read_to_string(path).unwrap()));
+        let file = path.strip_prefix(root).unwrap();
+        let code = edit(fs::read_to_string(path).unwrap());
         wrong.extend(upward(&layers, file, &code).iter().map(|line| format!("{}: {line}", path.display())));
     }
     wrong
@@ -124,7 +126,8 @@ fn only_the_boundary_has_unsafe_code() {
 
 #[test]
 fn each_way_upwards_is_noticed() {
-    let (layers, file) = (layers(&source_directory("core").join("lib.rs")), Path::new("kernel/step.rs"));
+    let layers = layers(&source_directory("core").join("lib.rs"));
+    let file = Path::new("kernel/step.rs");
     for line in [
         "use crate::world::World;",
         "crate::devices::f();",

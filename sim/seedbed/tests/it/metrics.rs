@@ -261,7 +261,8 @@ fn without_a_declaration_work_is_messages_and_nothing_is_visible() {
 #[test]
 fn a_run_is_the_same_with_metrics_and_without() {
     for rules in ["", SLOW, "[[fault]]\nat = \"205ms\"\nfor = \"100ms\"\ndo = { crash = \"server-0\" }"] {
-        let (with, without) = (run_of(&Store, "", rules, false), run_of(&Bare, "", rules, false));
+        let with = run_of(&Store, "", rules, false);
+        let without = run_of(&Bare, "", rules, false);
         assert_eq!((with.world, with.digest), (without.world, without.digest), "{rules}");
         assert!(with.metrics.consistency.is_some());
     }
@@ -280,7 +281,8 @@ fn a_frozen_run_has_the_metrics_of_the_run_that_it_is() {
 
 #[test]
 fn metrics_of_several_runs_add_up() {
-    let (one, two) = (passed("", ""), passed("", SLOW));
+    let one = passed("", "");
+    let two = passed("", SLOW);
     let mut sum = one.clone();
     sum.add(&two);
     let latency = sum.consistency.expect("both have it").latency_ns;

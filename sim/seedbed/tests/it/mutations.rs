@@ -147,7 +147,8 @@ fn program(command: &str) -> impl Fn(&Sim) -> NodeId + Sync + use<> {
 #[test]
 fn of_udp_sockets() {
     let ask = async |server: NodeId, calls| {
-        let (socket, mut replies) = (UdpSocket::bind(2).unwrap(), Vec::new());
+        let socket = UdpSocket::bind(2).unwrap();
+        let mut replies = Vec::new();
         for _ in 0..calls {
             socket.send_to([0], server.port(1));
             replies.extend(time::timeout(SECOND, socket.recv_from()).await.map(|reply| reply.payload[0]));
@@ -167,7 +168,8 @@ fn of_udp_sockets() {
 #[test]
 fn of_tcp_connections() {
     let ask = async |server: NodeId, calls| {
-        let (mut stream, mut replies) = (TcpStream::connect(server.port(1)).await.unwrap(), Vec::new());
+        let mut stream = TcpStream::connect(server.port(1)).await.unwrap();
+        let mut replies = Vec::new();
         for _ in 0..calls {
             stream.write_u8(0).await.unwrap();
             match stream.read_u8().await {
@@ -178,9 +180,11 @@ fn of_tcp_connections() {
         replies
     };
     let serve = || async {
-        let (listener, count) = (TcpListener::bind(1).unwrap(), Rc::new(Cell::new(0)));
+        let listener = TcpListener::bind(1).unwrap();
+        let count = Rc::new(Cell::new(0));
         loop {
-            let (mut stream, count) = (listener.accept().await.unwrap().0, count.clone());
+            let mut stream = listener.accept().await.unwrap().0;
+            let count = count.clone();
             task::spawn(async move {
                 while stream.read_u8().await.is_ok() {
                     _ = stream.write_u8(count.replace(count.get() + 1)).await;
@@ -195,7 +199,8 @@ fn of_tcp_connections() {
 #[test]
 fn of_time() {
     let sleeps = async || {
-        let (began, wall) = (time::now(), SystemTime::now());
+        let began = time::now();
+        let wall = SystemTime::now();
         time::sleep(SECOND * 3 / 4).await;
         (began.elapsed() >= SECOND * 3 / 4, wall.elapsed().is_ok())
     };

@@ -22,9 +22,11 @@ fn on_a_node<F: Future<Output = ()> + 'static>(program: impl Fn() -> F + Send + 
         let program = program.clone();
         let run = simulate(seed, move |sim| {
             let done = Rc::new(Cell::new(false));
-            let (program, end) = (Rc::new(program), done.clone());
+            let program = Rc::new(program);
+            let end = done.clone();
             sim.node("a", move || {
-                let (program, end) = (program.clone(), end.clone());
+                let program = program.clone();
+                let end = end.clone();
                 async move {
                     program().await;
                     end.set(true);
@@ -45,7 +47,8 @@ fn a_watch_shows_the_latest_value_to_every_receiver() {
         let seen: Rc<RefCell<Vec<(u32, i32)>>> = Rc::default();
         let watchers: Vec<_> = (0..3)
             .map(|i| {
-                let (mut receive, seen) = (send.subscribe(), seen.clone());
+                let mut receive = send.subscribe();
+                let seen = seen.clone();
                 task::spawn(async move {
                     while receive.changed().await.is_ok() {
                         seen.borrow_mut().push((i, *receive.borrow()));
@@ -233,11 +236,16 @@ fn channels_and_locks_are_tokios() {
         bell.notify_one();
         waiting.await.unwrap();
 
-        let (count, most) = (Rc::new(Mutex::new(0)), Rc::new(Semaphore::new(2)));
-        let (shared, inside) = (Rc::new(RwLock::new(0)), Rc::new(Cell::new(0)));
+        let count = Rc::new(Mutex::new(0));
+        let most = Rc::new(Semaphore::new(2));
+        let shared = Rc::new(RwLock::new(0));
+        let inside = Rc::new(Cell::new(0));
         let tasks: Vec<_> = (0..10)
             .map(|_| {
-                let (count, most, shared, inside) = (count.clone(), most.clone(), shared.clone(), inside.clone());
+                let count = count.clone();
+                let most = most.clone();
+                let shared = shared.clone();
+                let inside = inside.clone();
                 task::spawn(async move {
                     let _permit = most.acquire().await.unwrap();
                     inside.set(inside.get() + 1);
@@ -336,11 +344,14 @@ fn random_numbers_are_the_nodes_own() {
 #[test]
 fn the_forms_of_randomness_keep_to_their_bounds() {
     on_a_node(|| async {
-        let (mut low, mut high, mut heads) = (false, false, 0);
+        let mut low = false;
+        let mut high = false;
+        let mut heads = 0;
         for _ in 0..1_000 {
             let n = rand::between(3, 5);
             assert!((3..=5).contains(&n));
-            (low, high) = (low || n == 3, high || n == 5);
+            low = low || n == 3;
+            high = high || n == 5;
             assert!(rand::duration(ms(1), ms(2)) >= ms(1) && rand::duration(ms(1), ms(2)) <= ms(2));
             heads += u32::from(rand::chance(0.3));
             assert!(!rand::chance(0.0) && rand::chance(1.0));

@@ -21,9 +21,11 @@ fn exactly<F: Future<Output = ()> + 'static>(program: impl Fn() -> F + Send + 's
         .unwrap()
         .run(|sim| {
             let done = Rc::new(Cell::new(false));
-            let (program, end) = (Rc::new(program), done.clone());
+            let program = Rc::new(program);
+            let end = done.clone();
             sim.node("a", move || {
-                let (program, end) = (program.clone(), end.clone());
+                let program = program.clone();
+                let end = end.clone();
                 async move {
                     program().await;
                     end.set(true);
@@ -89,7 +91,8 @@ fn instants_are_as_stds() {
     let origin = simulate(1, |sim| time::now_on(sim.node("a", || async {}))).unwrap().value;
     let ours = |n: u64| origin + Duration::from_nanos(n);
     for (a, b) in [(0, 0), (5, 3), (3, 5), (1_000_000_007, 1)] {
-        let (one, other) = (ours(a), ours(b));
+        let one = ours(a);
+        let other = ours(b);
         assert_eq!(one.duration_since(other), at(a).duration_since(at(b)));
         assert_eq!(one.saturating_duration_since(other), at(a).saturating_duration_since(at(b)));
         assert_eq!(one.checked_duration_since(other), at(a).checked_duration_since(at(b)));
@@ -106,7 +109,8 @@ fn instants_are_as_stds() {
 #[test]
 fn wall_clock_times_are_as_stds() {
     exactly(|| async {
-        let (epoch, now) = (SystemTime::UNIX_EPOCH, SystemTime::now());
+        let epoch = SystemTime::UNIX_EPOCH;
+        let now = SystemTime::now();
         let since = now.duration_since(epoch).unwrap();
         assert_eq!(since.as_nanos() as i64, now.as_nanos());
         assert_eq!(epoch.duration_since(now).unwrap_err().duration(), since);
@@ -268,7 +272,8 @@ fn both_clocks_stand_still_during_a_poll_and_only_a_power_loss_resets_the_monoto
             let log = log.clone();
             async move {
                 log.borrow_mut().push(time::now().as_nanos());
-                let (instant, wall) = (time::now(), SystemTime::now());
+                let instant = time::now();
+                let wall = SystemTime::now();
                 task::spawn(async {});
                 assert_eq!((instant, wall), (time::now(), SystemTime::now()));
             }

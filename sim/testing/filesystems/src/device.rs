@@ -130,7 +130,10 @@ fn attributes(ino: INodeNo) -> FileAttr {
     let kind = if ino == INodeNo::ROOT { FileType::Directory } else { FileType::RegularFile };
     let [atime, mtime, ctime, crtime] = [UNIX_EPOCH; 4];
     let [uid, gid, rdev, flags, blksize] = [0; 5];
-    let (size, blocks, perm, nlink) = (SIZE, 0, 0o700, 1);
+    let size = SIZE;
+    let blocks = 0;
+    let perm = 0o700;
+    let nlink = 1;
     FileAttr { ino, size, blocks, atime, mtime, ctime, crtime, kind, perm, nlink, uid, gid, rdev, blksize, flags }
 }
 

@@ -24,7 +24,8 @@ pub struct Run {
 pub fn run(device: &Device, calls: &str) -> Result<Run> {
     device.with(Image::new(), |top| {
         let mut caller = Caller::start(top)?;
-        let (mut answers, mut ends) = (Vec::new(), vec![device.medium().log.len()]);
+        let mut answers = Vec::new();
+        let mut ends = vec![device.medium().log.len()];
         for call in calls.split("; ") {
             let fail = |fails| {
                 device.medium().fails = fails;

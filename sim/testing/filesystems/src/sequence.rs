@@ -31,7 +31,8 @@ const LENGTHS: [u64; 5] = [100, 500, 4096, 4096, 5000];
 pub fn draw(rng: &mut Rng, top: &Path) -> Result<Vec<String>> {
     let mut caller = Caller::start(top)?;
     let verbs: Vec<&str> = [(); 2].map(|()| pick(rng, &THEMES)).iter().flat_map(|theme| theme.split(' ')).collect();
-    let (mut calls, length) = (Vec::<String>::new(), rng.usize(3..=8));
+    let mut calls = Vec::<String>::new();
+    let length = rng.usize(3..=8);
     while calls.len() < length {
         let verb = pick(rng, if calls.len() + 1 == length { &SYNCS } else { &verbs });
         let call = with_arguments(rng, verb, &caller.top, &calls)?;
@@ -61,7 +62,8 @@ fn with_arguments(rng: &mut Rng, verb: &str, top: &Path, earlier: &[String]) -> 
     let new_file = format!("{}{}", pick(rng, &dirs), pick(rng, &["a", "b", "c"]));
     let new_dir = format!("{}{}", pick(rng, &dirs), pick(rng, &["d", "e", "f"]));
     let end = top.join(file).metadata().map_or(0, |found| found.len());
-    let (offset, length) = (pick(rng, &OFFSETS), pick(rng, &LENGTHS));
+    let offset = pick(rng, &OFFSETS);
+    let length = pick(rng, &LENGTHS);
     // Each write has a letter of its own.
     let letter = char::from(b'D' + earlier.len() as u8);
     Ok(match verb {

@@ -28,8 +28,11 @@ impl EngineHandle {
         }
         let settings = serde_json::to_string(&settings).expect("the settings are JSON values");
         let mut child = Program::new(&params.bin).args(["/data", &settings]).spawn();
-        let (pending, last) = (Rc::new(RefCell::new(Pending::new())), Rc::new(RefCell::new(String::new())));
-        let (waiting, other, events) = (pending.clone(), last.clone(), params.events.clone());
+        let pending = Rc::new(RefCell::new(Pending::new()));
+        let last = Rc::new(RefCell::new(String::new()));
+        let waiting = pending.clone();
+        let other = last.clone();
+        let events = params.events.clone();
         child.watch(move |line, _| match serde_json::from_str(line) {
             Ok(Line::Done(writer, outcome)) => {
                 let done = waiting.borrow_mut().remove(&writer);

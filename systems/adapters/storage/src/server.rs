@@ -25,7 +25,8 @@ pub async fn serve(params: Rc<Params>) {
         failed_syncs: Rc::new(Cell::new(fs::failed_syncs())),
     });
     loop {
-        let (call, server) = (calls.recv().await, server.clone());
+        let call = calls.recv().await;
+        let server = server.clone();
         task::spawn(async move {
             call.responder.send(&server.handle(client::writer(call.from.node), call.request).await.is_some());
         });
@@ -108,12 +109,14 @@ impl Server {
 
     /// Makes a call, and reports its outcome together with the errors of the disk.
     async fn call(&self, writer: u64, call: Call) -> Option<Option<Found>> {
-        let (name, all) = (call.name(), matches!(call, Call::Read { all: true, .. }));
+        let name = call.name();
+        let all = matches!(call, Call::Read { all: true, .. });
         let committed = match &call {
             Call::Commit(transaction) => Some(Committed { number: transaction.number, sync: transaction.sync }),
             _ => None,
         };
-        let (failed_before, failed_syncs) = (self.failed_before.get(), self.failed_syncs.clone());
+        let failed_before = self.failed_before.get();
+        let failed_syncs = self.failed_syncs.clone();
         let report = move |outcome: &Outcome| {
             match outcome {
                 Ok(None) => committed.into_iter().for_each(seedbed::event::observe),

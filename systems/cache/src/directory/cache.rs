@@ -232,7 +232,9 @@ impl Cache {
         self.step(line, grant.kind);
         let mut copies = self.copies.borrow_mut();
         let copy = copies.get_mut(&line).expect("it is there");
-        (copy.value, copy.epoch, copy.until) = (grant.value, grant.epoch, until);
+        copy.value = grant.value;
+        copy.epoch = grant.epoch;
+        copy.until = until;
         observe!(Holds { line, left_ns: (until - time::now()).as_nanos() as u64 });
         true
     }
@@ -313,7 +315,8 @@ impl Cache {
     async fn renew_line(self: Rc<Self>, line: LineId, epoch: Epoch) {
         let sent = time::now();
         // Sent once: the renewal of a recalled line gets no reply.
-        let (directory, request) = (self.directory.port(DIRECTORY_PORT), Request::Renew(line, epoch));
+        let directory = self.directory.port(DIRECTORY_PORT);
+        let request = Request::Renew(line, epoch);
         let is_renewed = rpc::call::<Directory>(directory, &request, self.backoff.timeout()).await.is_ok();
         sometimes!(!is_renewed, "cache: the renewal of a copy times out");
         self.expire(line);

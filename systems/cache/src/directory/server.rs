@@ -116,7 +116,8 @@ impl Handler {
                 if line.owner.is_some_and(|(owner, of, _)| owner == from && of == epoch)
                     || planted!("cache.stale-write-back-accepted")
                 {
-                    (line.value, line.owner) = (value, None);
+                    line.value = value;
+                    line.owner = None;
                 }
                 Some(Reply::Done)
             }

@@ -42,7 +42,8 @@ impl Client {
     pub fn here(params: &Rc<Params>, index: usize) -> Rc<Client> {
         CLIENT.with(|here| {
             let start = || {
-                let (nth, clusters) = (index % params.clusters, params.clusters);
+                let nth = index % params.clusters;
+                let clusters = params.clusters;
                 let database = group::lookup(DATABASE).expect("the protocol has a database");
                 Rc::new(Client {
                     params: params.clone(),

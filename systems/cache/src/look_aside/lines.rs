@@ -59,7 +59,8 @@ impl Lines {
         if planted!("cache.hits-renew-values") {
             *until = now + self.limits.ttl;
         }
-        let (value, until) = (*value, *until);
+        let value = *value;
+        let until = *until;
         observe!(Hit { line: id, value, within_ns: self.limits.ttl.as_nanos() as u64 });
         Some(Reply::Hit(value, Copied { position: self.position, left: until - now }))
     }
@@ -92,7 +93,8 @@ impl Lines {
         let Some(given) = given.filter(|_| is_fresh) else { return observe!(FillRefused { line: id }) };
         // The value was the latest after the token was given: the time counts from there.
         let until = given + copied.map_or(self.limits.ttl, |copied| copied.left);
-        (line.value, line.token) = (Some((value, until)), None);
+        line.value = Some((value, until));
+        line.token = None;
         observe!(Filled { line: id, is_copy: copied.is_some() });
         self.evict_if_full(id);
         let held = self.lines.values().filter(|line| line.value.is_some()).count();
@@ -111,7 +113,8 @@ impl Lines {
     /// Drops a line.
     pub fn drop(&mut self, id: LineId) {
         let line = self.lines.entry(id).or_default();
-        (line.value, line.token) = (None, None);
+        line.value = None;
+        line.token = None;
     }
 
     /// All changes up to this entry are invalidated.

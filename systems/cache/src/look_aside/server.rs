@@ -76,7 +76,9 @@ async fn invalidate(params: Rc<Params>, replica: Replica<Database>) {
         let positions: Rc<[Cell<Index>]> = servers.iter().map(|_| Cell::new(0)).collect();
         let mut tasks = Tasks::default();
         for (nth, server) in servers.iter().enumerate() {
-            let (params, replica, positions) = (params.clone(), replica.clone(), positions.clone());
+            let params = params.clone();
+            let replica = replica.clone();
+            let positions = positions.clone();
             tasks.spawn(stream(params, replica, *server, nth, positions));
         }
         tasks.join().await;

@@ -74,7 +74,8 @@ pub(super) fn has_unique_values(cx: &Client<Params>) -> Result<(), Diagnostic> {
 
 /// Reads and writes random lines.
 pub async fn mixed(cx: Client<Params>, args: Mixed) {
-    let (cache, pace) = (Cache::here(&cx.params, cx.index), args.pace());
+    let cache = Cache::here(&cx.params, cx.index);
+    let pace = args.pace();
     let once = async |number: u64| {
         let line = rand::below(cx.params.lines.into()) as LineId;
         let op = match rand::chance(args.reads) {
@@ -124,7 +125,8 @@ kit::args! {
 /// it has: a line that nobody gets is a failure. So is a cache that never hears of the writes, and a session that is
 /// over and never recovered.
 pub async fn each(cx: Client<Params>, args: Each) {
-    let (cache, within) = (Cache::here(&cx.params, cx.index), args.deadline.duration());
+    let cache = Cache::here(&cx.params, cx.index);
+    let within = args.deadline.duration();
     // A cache that has restarted hears of the writes before it, also if there are no more.
     cache.settle().await;
     // Beyond all values of `mixed`.

@@ -65,7 +65,8 @@ impl Cache {
     pub fn here(params: &Rc<Params>) -> Rc<Cache> {
         CACHE.with(|here| {
             let start = || {
-                let (sessions, lines) = (Sessions::new(params), RefCell::default());
+                let sessions = Sessions::new(params);
+                let lines = RefCell::default();
                 let cache = Rc::new(Cache { params: params.clone(), sessions, lines, trims: Cell::new(false) });
                 task::spawn(cache.clone().answer());
                 cache
@@ -98,7 +99,8 @@ impl Cache {
     }
 
     async fn access(self: &Rc<Self>, id: LineId, new: Option<u64>, deadline: Instant) -> Result<u64, OpError> {
-        let (line, mode) = (self.line(id), if new.is_some() { Mode::Exclusive } else { Mode::Shared });
+        let line = self.line(id);
+        let mode = if new.is_some() { Mode::Exclusive } else { Mode::Shared };
         let accessed = retry(deadline, Pause::UpTo(PAUSE), async || {
             let Some(session) = self.sessions.begin(deadline).await else { return ControlFlow::Continue(()) };
             let others = {

@@ -153,7 +153,8 @@ impl Locks {
         }
         let (mode, epoch) = self.lines.entry(line).or_default().entry(id).or_insert((wanted, at.index));
         if *mode < wanted {
-            (*mode, *epoch) = (wanted, at.index);
+            *mode = wanted;
+            *epoch = at.index;
         }
         Reply::Granted(*epoch)
     }
@@ -262,7 +263,8 @@ mod tests {
     #[test]
     fn many_may_read_or_one_may_write() {
         let mut log = Log::new();
-        let (one, other) = (log.begin(1), log.begin(2));
+        let one = log.begin(1);
+        let other = log.begin(2);
         assert_eq!(log.at(1, Command::Acquire(one, 7, Mode::Shared)), Reply::Granted(3));
         assert_eq!(log.at(1, Command::Acquire(other, 7, Mode::Shared)), Reply::Granted(4));
         let held = Reply::Held(vec![(NodeId::new(2), other, 4)]);
@@ -280,7 +282,9 @@ mod tests {
     #[test]
     fn locks_of_a_session_that_is_over_are_held_until_its_log_is_replayed() {
         let mut log = Log::new();
-        let (failed, second, third) = (log.begin(1), log.begin(2), log.begin(3));
+        let failed = log.begin(1);
+        let second = log.begin(2);
+        let third = log.begin(3);
         log.at(1, Command::Acquire(failed, 7, Mode::Exclusive));
         assert_eq!(log.at(90, Command::Renew(second)), Reply::Renewed(vec![]));
         assert_eq!(log.at(90, Command::Renew(third)), Reply::Renewed(vec![]));

@@ -235,7 +235,8 @@ mod tests {
 
     #[test]
     fn what_is_trimmed_is_not_replayed() {
-        let (first, second) = (record((3, 1), 10), record((3, 2), 11));
+        let first = record((3, 1), 10);
+        let second = record((3, 2), 11);
         let appends = [Command::Begin(5), Command::Append(5, first), Command::Append(5, second), Command::Write(first)];
         let storage = &mut Storage::default();
         apply(storage, appends);

@@ -26,7 +26,8 @@ pub(crate) const IMBALANCE: u64 = 3;
 impl Master {
     pub(super) fn report(&mut self, at: &At, report: &Report) -> Instructions {
         let (policy, chunks, servers) = self.parts();
-        let (me, incarnation) = (report.server, report.number >> 32);
+        let me = report.server;
+        let incarnation = report.number >> 32;
         let server = servers.0.entry(me).or_default();
         match Latest::seen(server.latest.as_ref(), report.number) {
             Seen::Answered(instructions) => return instructions.clone(),
@@ -38,8 +39,10 @@ impl Master {
             !has_restarted && server.until <= at.now,
             "dfs: a chunkserver reports after its heartbeats timed out"
         );
-        (server.incarnation, server.until) = (incarnation, at.now + policy.silence);
-        (server.zone, server.space) = (report.zone, report.space);
+        server.incarnation = incarnation;
+        server.until = at.now + policy.silence;
+        server.zone = report.zone;
+        server.space = report.space;
         server.used = report.replicas.iter().map(|listed| u64::from(listed.len)).sum();
 
         let mut instructions = Instructions { index: at.index, ..Instructions::default() };
@@ -74,7 +77,8 @@ struct Reporting<'m> {
 
 impl Reporting<'_> {
     fn review(&mut self, handle: Handle, chunk: &mut Chunk, listed: Option<&ReportedReplica>) {
-        let (me, now) = (self.me, self.at.now);
+        let me = self.me;
+        let now = self.at.now;
         // A server that has crashed knows nothing of its leases.
         if chunk.lease.is_some_and(|lease| lease.holder == me && lease.incarnation < self.incarnation) {
             reachable!("dfs: a restarted primary loses its lease");
@@ -141,7 +145,8 @@ impl Reporting<'_> {
     }
 
     fn end_copy(&self, handle: Handle, chunk: &mut Chunk) {
-        (chunk.joining, chunk.hold) = (None, self.at.now);
+        chunk.joining = None;
+        chunk.hold = self.at.now;
         observe!(Joined { index: self.at.index, handle, server: self.me });
     }
 
@@ -153,7 +158,8 @@ impl Reporting<'_> {
 
     /// Whether the chunk is over-replicated, and this member's replica is the one to delete.
     fn is_surplus(&self, chunk: &Chunk) -> bool {
-        let (is_damaged, replicas) = (chunk.damaged.contains(&self.me), self.policy.replicas);
+        let is_damaged = chunk.damaged.contains(&self.me);
+        let replicas = self.policy.replicas;
         if chunk.members.len() <= replicas || !chunk.is_complete() || chunk.joining.is_some() {
             return false;
         }
@@ -167,7 +173,8 @@ impl Reporting<'_> {
     fn drop_surplus(&mut self, handle: Handle, chunk: &mut Chunk) {
         let before = self.servers.zones(chunk.good(self.servers, self.at.now));
         chunk.exclude(self.at, handle, self.me, self.policy.least);
-        let (left, goal) = (chunk.good(self.servers, self.at.now), self.policy.replicas);
+        let left = chunk.good(self.servers, self.at.now);
+        let goal = self.policy.replicas;
         // Re-replication would hide a bad choice.
         always!(
             left.len() >= goal && self.servers.zones(left.iter().copied()) >= before.min(goal),
@@ -181,7 +188,9 @@ impl Reporting<'_> {
 
     /// Chooses the chunks that this server is to clone.
     fn copy(&mut self, chunks: &mut Map<Handle, Chunk>) {
-        let (me, now, freeze) = (self.me, self.at.now, self.policy.freeze);
+        let me = self.me;
+        let now = self.at.now;
+        let freeze = self.policy.freeze;
         let mut copies = 0;
         for (handle, chunk) in chunks.iter_mut() {
             let Some(joining) = chunk.joining else { continue };
@@ -229,7 +238,9 @@ impl Reporting<'_> {
     /// Re-replication: the chunk with the fewest replicas for which this server is the best place. Last come
     /// chunks that have all their replicas, but too few in this server's zone.
     fn most_under_replicated(&self, chunks: &Map<Handle, Chunk>) -> Option<Handle> {
-        let (servers, now, goal) = (self.servers, self.at.now, self.policy.replicas);
+        let servers = self.servers;
+        let now = self.at.now;
+        let goal = self.policy.replicas;
         let has_zones = servers.zones(servers.0.keys().copied()) > 1;
         let under_replicated = |(handle, chunk): (&Handle, &Chunk)| {
             let good = self.may_copy(chunk).then(|| self.count_good(chunk))?;
@@ -239,7 +250,8 @@ impl Reporting<'_> {
         let mut under_replicated: Vec<(usize, Handle)> = chunks.iter().filter_map(under_replicated).collect();
         under_replicated.sort_unstable();
         let is_best = |(_, handle): &(usize, Handle)| {
-            let (live, good) = (chunks[handle].live(servers, now), chunks[handle].good(servers, now));
+            let live = chunks[handle].live(servers, now);
+            let good = chunks[handle].good(servers, now);
             let is_first = || servers.choose(1, self.policy.chunk_bytes, now, &good, &live) == [self.me];
             live.contains(&self.me) || !live.is_empty() && is_first()
         };
@@ -249,7 +261,8 @@ impl Reporting<'_> {
     /// Rebalancing: a chunk of the fullest server of a zone, if that has much more than this one and would then delete
     /// its replica. The fullest of all may be unable to give anything away: a small zone needs its replicas.
     fn to_rebalance(&self, chunks: &Map<Handle, Chunk>) -> Option<Handle> {
-        let (me, now) = (self.servers.0.get(&self.me)?, self.at.now);
+        let me = self.servers.0.get(&self.me)?;
+        let now = self.at.now;
         let mut fullest: Map<u16, (u64, NodeId)> = Map::new();
         for (id, server) in &self.servers.0 {
             if now < server.until && server.used >= me.used + IMBALANCE * self.policy.chunk_bytes {

@@ -7,7 +7,8 @@ use crate::master::{Command, Reply};
 #[test]
 fn what_nobody_needs_is_dropped_and_old_versions_are_replaced() {
     Fixture::with(3, 9, |fixture| {
-        let (handle, id) = (fixture.file("f"), NodeId::new(1));
+        let handle = fixture.file("f");
+        let id = NodeId::new(1);
         let (version, _) = fixture.lead(0, handle);
         fixture.servers.get_mut(&id).unwrap().replicas.insert(999, listed(999, 1));
         let instructions = fixture.report(id, 900);
@@ -83,7 +84,8 @@ fn a_copy_begins_when_the_lease_is_over() {
 #[test]
 fn a_late_copy_does_not_join() {
     Fixture::with(4, 9, |fixture| {
-        let (handle, last) = (fixture.file("f"), NodeId::new(3));
+        let handle = fixture.file("f");
+        let last = NodeId::new(3);
         fixture.servers.remove(&NodeId::new(2));
         while !fixture.servers[&last].replicas.contains_key(&handle) {
             fixture.rounds(1);
@@ -99,7 +101,8 @@ fn a_late_copy_does_not_join() {
 #[test]
 fn a_damaged_replica_is_made_anew_in_its_place() {
     Fixture::with(3, 9, |fixture| {
-        let (handle, id) = (fixture.file("f"), NodeId::new(1));
+        let handle = fixture.file("f");
+        let id = NodeId::new(1);
         fixture.servers.get_mut(&id).unwrap().replicas.get_mut(&handle).unwrap().is_damaged = true;
         for _ in 0..9 {
             fixture.rounds(1);

@@ -135,7 +135,8 @@ impl Master {
     }
 
     fn prepare(&mut self, at: &At, path: &str, nth: u32) -> Result<Reply, NameError> {
-        let (now, nth) = (at.now, nth as usize);
+        let now = at.now;
+        let nth = nth as usize;
         let File { id, chunks } = self.names.get(path).ok_or(NameError::NotFound)?;
         let id = *id;
         let shared = match chunks.get(nth) {
@@ -162,7 +163,8 @@ impl Master {
             return Ok(if is_full { Reply::Full } else { Reply::Later });
         }
         self.give_space(&members);
-        let (handle, chunk) = (at.index, Chunk::new(id, members, origin));
+        let handle = at.index;
+        let chunk = Chunk::new(id, members, origin);
         Members::observe(at, handle, &chunk);
         self.chunks.insert(handle, chunk);
         if let Origin::CopyOf(source) = origin {
@@ -206,7 +208,8 @@ impl Master {
 
     /// Replaces dead members of a chunk that has never been complete: they have no data to lose.
     fn replace_members(&mut self, at: &At, handle: Handle) {
-        let (chunk, least) = (&self.chunks[&handle], self.policy.least);
+        let chunk = &self.chunks[&handle];
+        let least = self.policy.least;
         if chunk.is_complete() || chunk.lease(at.now).is_some() {
             return;
         }

@@ -68,7 +68,8 @@ impl Fixture {
     pub(crate) fn report(&mut self, id: NodeId, space: u64) -> Instructions {
         let server = self.servers.get_mut(&id).expect("it is alive");
         server.reports += 1;
-        let (number, since) = (server.reports, server.since);
+        let number = server.reports;
+        let since = server.since;
         let replicas = server.replicas.values().copied().collect();
         let report = Report { server: id, number, since, zone: server.zone, space, replicas };
         let Reply::Instructions(instructions) = self.apply(Command::Report(report)) else {

@@ -24,14 +24,17 @@ impl Store {
         offset: u32,
         bytes: &[u8],
     ) -> Result<(), StoreError> {
-        let (block, end) = (self.block, offset + bytes.len() as u32);
+        let block = self.block;
+        let end = offset + bytes.len() as u32;
         let len = replica.len.max(end);
-        let (first, last) = (offset / block, end.div_ceil(block));
+        let first = offset / block;
+        let last = end.div_ceil(block);
         let begin = first * block;
         let mut blocks = vec![0; ((last * block).min(len) - begin) as usize];
         // The blocks in between are replaced as a whole.
         for at in Set::from([first, last - 1]) {
-            let (from, to) = (at * block, ((at + 1) * block).min(replica.len));
+            let from = at * block;
+            let to = ((at + 1) * block).min(replica.len);
             let is_replaced = offset <= from && end >= to;
             if from < to && !is_replaced {
                 let old = self.read_block(replica, at as usize).await?;
@@ -51,7 +54,9 @@ impl Store {
     /// Reads a block of a replica that nobody changes.
     async fn read_block(&self, replica: &Replica, at: usize) -> Result<Vec<u8>, StoreError> {
         let from = at as u32 * self.block;
-        let (path, mut lasts, mut last) = (path_of(replica.file), false, None);
+        let path = path_of(replica.file);
+        let mut lasts = false;
+        let mut last = None;
         for _ in 0..ATTEMPTS {
             let mut bytes = vec![0; (replica.len - from).min(self.block) as usize];
             let read = async { File::open(&path).await?.read_exact_at(&mut bytes, u64::from(from)).await };

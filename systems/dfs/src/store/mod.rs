@@ -197,7 +197,8 @@ impl Store {
         let file = reserve(0);
         reserve(file);
         if !bytes.is_empty() {
-            let (path, draft) = (path_of(file), format!("{DIR}/{file:x}.draft"));
+            let path = path_of(file);
+            let draft = format!("{DIR}/{file:x}.draft");
             let open = File::create(&draft).await.context("create", &draft)?;
             open.write_all_at(bytes, 0).await.context("write", &draft)?;
             replace(&open, &draft, &path).await?;
@@ -256,7 +257,8 @@ impl Store {
         }
         // What is between the end and the change becomes zeros.
         let gap = offset.saturating_sub(replica.len);
-        let (offset, bytes) = (offset - gap, Bytes::from([&vec![0; gap as usize], bytes].concat()));
+        let offset = offset - gap;
+        let bytes = Bytes::from([&vec![0; gap as usize], bytes].concat());
         self.update_checksums(&mut replica, offset, &bytes)
             .await
             .inspect_err(|error| self.mark_damaged(handle, error))?;

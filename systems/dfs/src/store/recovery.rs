@@ -37,10 +37,12 @@ impl Store {
             marking: Marking::AfterBatch,
         };
         let Opened { store: disk, snapshot, skipped, .. } = Checkpointed::open("chunk-lists", log).await?;
-        let (mut replicas, mut last) = (Map::new(), 0);
+        let mut replicas = Map::new();
+        let mut last = 0;
         if let Some(mut snapshot) = snapshot {
             let next: u64;
-            ((replicas, next), last) = (snapshot.get().await?, snapshot.index());
+            (replicas, next) = snapshot.get().await?;
+            last = snapshot.index();
             reserve(next);
         }
         let mut is_lost = disk.wal().first() > last + 1;
@@ -145,7 +147,8 @@ fn replay(replicas: &mut Map<Handle, Replica>, changes: &mut Map<u64, Vec<(u32, 
         Record::Insert(handle, replica) => drop(replicas.insert(handle, replica)),
         Record::Adopt(handle, version) => {
             if let Some(replica) = replicas.get_mut(&handle) {
-                (replica.version, replica.serial) = (version, 0);
+                replica.version = version;
+                replica.serial = 0;
             }
         }
         Record::Write(handle, replica, offset, bytes) => {

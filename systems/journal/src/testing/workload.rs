@@ -65,7 +65,8 @@ kit::args! {
 
 /// Appends records that all differ, and now and then reads everything.
 pub async fn append(cx: seedbed::Client<Params>, args: Append) {
-    let (mut client, pace) = (Client::default(), args.pace());
+    let mut client = Client::default();
+    let pace = args.pace();
     let one = async |_| {
         if rand::chance(args.reads) {
             return read(&cx, &client, pace.deadline()).await;
@@ -86,7 +87,8 @@ kit::args! {
 
 /// Appends an empty record, since a journal that only answers reads has not recovered. Then reads everything once.
 pub async fn read_all(cx: seedbed::Client<Params>, args: ReadAll) {
-    let (mut client, within) = (Client::default(), args.deadline.duration());
+    let mut client = Client::default();
+    let within = args.deadline.duration();
     // A write could repair what a read would show.
     read(&cx, &client, within).await;
     write(&cx, &mut client, 0, within).await;
@@ -108,7 +110,8 @@ async fn write(cx: &seedbed::Client<Params>, client: &mut Client, len: u64, with
 
 /// Asserts that the client retries until its deadline.
 async fn until_deadline<T>(within: Duration, call: impl Future<Output = Result<T, OpError>>) -> Result<T, OpError> {
-    let (began, result) = (time::now(), call.await);
+    let began = time::now();
+    let result = call.await;
     always!(!matches!(result, Err(OpError::Unknown)) || began.elapsed() >= within, "journal.client-tries-to-the-end");
     result
 }

@@ -155,7 +155,8 @@ impl Attempt<'_> {
     /// Sends a request, and waits for the reply. `None` after the timeout or at the deadline; the request may still be
     /// executed. Nothing is sent after the deadline.
     pub async fn call<S: rpc::Service>(self, server: Addr, request: &S::Request) -> Option<S::Reply> {
-        let (sent, timeout) = (time::now(), self.backoff.timeout());
+        let sent = time::now();
+        let timeout = self.backoff.timeout();
         let reply = rpc::call::<S>(server, request, self.options(timeout)?).await.ok();
         // A client that was paused sees a timely reply late.
         self.record(reply.is_some().then(|| sent.elapsed().min(timeout)));
@@ -306,7 +307,8 @@ mod tests {
 
     /// The timeouts of an operation whose server needs `delay` ms. With `refusals`, a quick one precedes each request.
     async fn timeouts(backoff: &Backoff, server: Addr, delay: u64, refusals: bool) -> Vec<u128> {
-        let (mut timeouts, mut is_refused) = (Vec::new(), false);
+        let mut timeouts = Vec::new();
+        let mut is_refused = false;
         let attempt = async |attempt: Attempt<'_>| {
             is_refused = refusals && !is_refused;
             if is_refused {

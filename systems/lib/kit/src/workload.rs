@@ -43,7 +43,8 @@ impl Pace {
 /// Draws a duration between a minimum and a maximum, both included. If both are whole milliseconds, so is the result.
 pub fn draw_duration((min, max): (Time, Time)) -> Duration {
     const MILLISECOND: u64 = Time::from_millis(1).nanos();
-    let (min, max) = (min.nanos(), max.nanos());
+    let min = min.nanos();
+    let max = max.nanos();
     let step = if min.is_multiple_of(MILLISECOND) && max.is_multiple_of(MILLISECOND) { MILLISECOND } else { 1 };
     Duration::from_nanos(rand::between(min / step, max / step) * step)
 }

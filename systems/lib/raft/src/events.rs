@@ -230,7 +230,9 @@ pub(super) fn restored(group: GroupId, core: &Core) {
     note_of(group, SnapshotLoaded(log.snapshot().last));
     let entries = log.entries_from(log.snapshot().last.index + 1);
     for entry in entries {
-        let (index, term, hash) = (entry.index, entry.term, hash(entry));
+        let index = entry.index;
+        let term = entry.term;
+        let hash = hash(entry);
         let prev_term = log.term(index - 1).unwrap_or(0);
         observe!(group: group, Appended { index, term, prev_term, hash, leads: 0 });
     }

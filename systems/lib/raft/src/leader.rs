@@ -194,7 +194,8 @@ impl Core {
     }
 
     pub(super) fn tick_heartbeat(&mut self) {
-        let (now, config) = (self.now, &self.config);
+        let now = self.now;
+        let config = &self.config;
         let Role::Leader(leader) = &mut self.role else { return };
         if leader.transfer.is_some_and(|(_, until)| now >= until) {
             reachable!("raft: a leadership transfer is given up");
@@ -299,7 +300,8 @@ impl Core {
     /// Whether [`Core::before_output`] may send something.
     pub(super) fn has_unsent(&self) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
-        let (last, committed) = (self.log.last().index, self.log.commit_index());
+        let last = self.log.last().index;
+        let committed = self.log.commit_index();
         leader.reads.has_new()
             || leader.progress.values().any(|of| of.lacks_entries(last) || of.lacks_commit(committed))
     }
@@ -307,7 +309,8 @@ impl Core {
     /// Sends all pending entries and commit indexes, just before the driver takes the output.
     pub(super) fn before_output(&mut self) {
         self.begin_reads();
-        let (last, committed) = (self.log.last().index, self.log.commit_index());
+        let last = self.log.last().index;
+        let committed = self.log.commit_index();
         self.for_each_peer(|core, to| {
             let mut sent = false;
             if core.progress(to).is_some_and(|of| of.lacks_entries(last)) {

@@ -79,7 +79,8 @@ impl Core {
         if !matches!(&self.role, Role::Leader(leader) if leader.reads.has_new()) {
             return;
         }
-        let (committed, leased) = (self.log.commit_index(), self.holds_leader_lease());
+        let committed = self.log.commit_index();
+        let leased = self.holds_leader_lease();
         let Role::Leader(leader) = &mut self.role else { return };
         if committed < leader.term_start && !planted!("raft.read-before-own-commit") {
             return reachable!("raft: a read waits for the first commit of the term");

@@ -71,7 +71,8 @@ impl Core {
                 Some(Receiving { from, meta: chunk.meta.clone(), stored: 0, storing: false, sent_in: (term, round) });
         }
         let Some(receiving) = &mut self.receiving else { return };
-        (receiving.from, receiving.sent_in) = (from, (term, round));
+        receiving.from = from;
+        receiving.sent_in = (term, round);
         if receiving.storing && !planted!("raft.snapshot-part-stored-twice") {
             return;
         }
@@ -90,7 +91,8 @@ impl Core {
         let Some(receiving) = self.receiving.as_mut().filter(|receiving| receiving.meta.last == last) else { return };
         receiving.storing = false;
         receiving.stored = total;
-        let (to, round) = (receiving.from, receiving.round(self.term));
+        let to = receiving.from;
+        let round = receiving.round(self.term);
         self.send_after_sync(to, Body::InstallSnapshotReply { last, received: Received::Bytes(total), round });
     }
 
@@ -99,7 +101,8 @@ impl Core {
     pub fn installed(&mut self, meta: SnapshotMeta) -> bool {
         let last = meta.last;
         if let Some(receiving) = self.receiving.take_if(|receiving| receiving.meta.last == last) {
-            let (to, round) = (receiving.from, receiving.round(self.term));
+            let to = receiving.from;
+            let round = receiving.round(self.term);
             self.send_after_sync(to, Body::InstallSnapshotReply { last, received: Received::Installed, round });
         }
         let is_newer = last.index > self.log.commit_index() || planted!("raft.stale-snapshot-taken");

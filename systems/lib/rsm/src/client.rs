@@ -75,7 +75,8 @@ impl<S: StateMachine> Client<S> {
     /// As [`Client::new`], for replicas that answer clients at other addresses.
     pub fn at(group: GroupId, servers: Vec<Addr>, timeouts: Timeouts) -> Self {
         let monitor = ClientMonitor::new(timeouts, servers.len());
-        let (backoff, route) = (Backoff::new(timeouts.attempt, servers.len()), Route::from_any(servers));
+        let backoff = Backoff::new(timeouts.attempt, servers.len());
+        let route = Route::from_any(servers);
         Client { group, timeouts, backoff, route, session: None, expired: 0, monitor, state: std::marker::PhantomData }
     }
 
@@ -191,7 +192,8 @@ impl<S: StateMachine> Client<S> {
     async fn request(&mut self, request: Request<S>, to: Recipient, deadline: Instant) -> Result<Outcome<S>, OpError> {
         let Client { backoff, route, session, monitor, timeouts, .. } = self;
         let pause = Pause::UpTo(timeouts.pause * if buggify!("rsm.long-pause") { 10 } else { 1 });
-        let (mut kind, mut request) = (RequestKind::of(&request), service::Request::Client(request));
+        let mut kind = RequestKind::of(&request);
+        let mut request = service::Request::Client(request);
         let result = backoff.retry(deadline, pause, async |attempt| {
             let server = if to == Recipient::AnyServer { route.any() } else { route.next() };
             if matches!(kind, RequestKind::Execute { .. } | RequestKind::Command) && buggify!("rsm.request-sent-twice")

@@ -100,7 +100,8 @@ impl<S: StateMachine> Leadership<S> {
     /// `work`. Before each poll of `work`, the replica checks by its clock that it still leads.
     pub async fn hold<T>(&mut self, term: Term, work: impl Future<Output = T>) -> Option<T> {
         let replica = self.replica.clone();
-        let (mut lost, mut work) = (pin!(self.lost(term)), pin!(work));
+        let mut lost = pin!(self.lost(term));
+        let mut work = pin!(work);
         poll_fn(|cx| {
             let is_over = lost.as_mut().poll(cx).is_ready() || replica.raft().leads() != Some(term);
             if is_over { Poll::Ready(None) } else { work.as_mut().poll(cx).map(Some) }

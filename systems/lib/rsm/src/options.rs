@@ -80,7 +80,8 @@ impl Options {
             empty_disk: driver::EmptyDisk::New,
             members: Membership::of(nodes.into_iter().take(voters).map(id)),
         };
-        let (reads, limits) = (Reads::Index, Limits::default());
+        let reads = Reads::Index;
+        let limits = Limits::default();
         Options { raft, reads, snapshot_bytes: SNAPSHOT_BYTES, expansion_percent: 100, limits }
     }
 }

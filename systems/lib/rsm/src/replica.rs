@@ -264,7 +264,9 @@ impl<S: StateMachine> Replica<S> {
     /// clock since then.
     fn log_time(&self) -> u64 {
         let inner = &*self.0;
-        let (term, now, applied) = (inner.raft.status().0, time::now(), inner.state.borrow().now().as_nanos() as u64);
+        let term = inner.raft.status().0;
+        let now = time::now();
+        let applied = inner.state.borrow().now().as_nanos() as u64;
         if planted!("rsm.log-time-is-uptime") {
             // The log then has readings of a clock that starts again at each boot.
             return now.as_nanos();
@@ -392,7 +394,8 @@ impl<S: StateMachine> Replica<S> {
     }
 
     fn apply_request(&self, index: Index, entry: Stamped<S>, encoded: &[u8]) -> Outcome<S> {
-        let (stamp, asked) = (Duration::from_nanos(entry.at), RequestKind::of(&entry.request));
+        let stamp = Duration::from_nanos(entry.at);
+        let asked = RequestKind::of(&entry.request);
         let mut state = self.0.state.borrow_mut();
         let outcome = state.apply(index, entry, encoded);
         let after = After {

@@ -382,7 +382,8 @@ mod tests {
 
     #[test]
     fn a_replica_with_another_history_has_another_digest() {
-        let (mut state, mut other) = (counter(9), counter(9));
+        let mut state = counter(9);
+        let mut other = counter(9);
         for state in [&mut state, &mut other] {
             open(state, 0, 1);
             execute(state, 1, 1, 1);

@@ -71,7 +71,8 @@ pub use window::TRIES;
 /// each part.
 #[inline]
 fn checksum<const N: usize>(numbers: [u64; N], header: &[u8]) -> u32 {
-    let (mut bytes, end) = ([0; 64], 8 * N + header.len());
+    let mut bytes = [0; 64];
+    let end = 8 * N + header.len();
     bytes[..8 * N].copy_from_slice(numbers.map(u64::to_le_bytes).as_flattened());
     bytes[8 * N..end].copy_from_slice(header);
     crc32c::crc32c(&bytes[..end])

@@ -363,7 +363,8 @@ fn frame(bytes: &[u8], index: u64, at: u64, count: u64) -> Result<Option<&[u8]>,
 impl Snapshot {
     async fn open(path: &str, index: u64) -> Result<Snapshot, StorageError> {
         let file = File::open(path).await.context("open", path)?;
-        let (path, window) = (path.to_owned(), Window::new(file, path));
+        let window = Window::new(file, path);
+        let path = path.to_owned();
         Ok(Snapshot { index, len: 0, path, window, at: INDEX as u64, count: 0, frame: Vec::new(), used: 0 })
     }
 
@@ -475,7 +476,8 @@ impl Snapshot {
     }
 
     fn go_to_frame(&mut self, number: u64) {
-        (self.at, self.count) = (INDEX as u64 + number * (HEADER + FRAME) as u64, number * FRAME as u64);
+        self.at = INDEX as u64 + number * (HEADER + FRAME) as u64;
+        self.count = number * FRAME as u64;
         self.frame.clear();
         self.used = 0;
     }
@@ -537,7 +539,8 @@ pub fn decode(bytes: &[u8]) -> Result<(u64, Vec<u8>), StorageError> {
     let corrupt = |at: usize, why| StorageError::Corrupt { path: "a snapshot".to_owned(), offset: at as u64, why };
     let index = bytes.first_chunk::<INDEX>().ok_or_else(|| corrupt(0, "the file ends in the index"))?;
     let index = u64::from_le_bytes(*index);
-    let (mut at, mut all) = (INDEX, Vec::new());
+    let mut at = INDEX;
+    let mut all = Vec::new();
     while let Some(data) = frame(&bytes[at..], index, at as u64, all.len() as u64).map_err(|why| corrupt(at, why))? {
         at += HEADER + data.len();
         all.extend_from_slice(data);

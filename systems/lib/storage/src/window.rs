@@ -141,7 +141,8 @@ impl Window {
     /// Fills the buffer up to `end` or to the end of the file, and repeats the read if the device fails. `false` if all
     /// attempts failed. Other errors are returned at once.
     async fn read_up_to(&self, buffer: &mut Vec<u8>, end: usize, tries: usize) -> Result<bool, StorageError> {
-        let (limit, offset) = (end - buffer.len(), self.start + buffer.len() as u64);
+        let limit = end - buffer.len();
+        let offset = self.start + buffer.len() as u64;
         for _ in 0..tries {
             match self.file.read_into(buffer, limit, offset).await {
                 Err(error) if is_device(&error) => time::sleep(PAUSE).await,

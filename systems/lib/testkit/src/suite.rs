@@ -70,10 +70,12 @@ impl Suite {
     }
 
     fn into_trials(mut self) -> Vec<Trial> {
-        let (scenarios, rare) = (self.scenarios, self.rare);
+        let scenarios = self.scenarios;
+        let rare = self.rare;
         let description = scenarios.0().description();
         for name in scenarios.names() {
-            let (test, file) = (format!("scenario::{name}"), format!("scenarios/{}/{name}.toml", description.name));
+            let test = format!("scenario::{name}");
+            let file = format!("scenarios/{}/{name}.toml", description.name);
             let runner = Test::new(format!("{}::{test}", self.name), SEEDS);
             self.add(test, move |of| runner.scenario(&[&*of.0()], &root(), &file));
         }
@@ -108,8 +110,10 @@ impl Suite {
 
 /// `dst` cannot name a corner, so each run that fails is left behind as a frozen file.
 fn corners_pass(of: Scenarios, name: &str) {
-    let (corners, system) = (of.load(name).corners(), of.0().description().name);
-    let (mut failures, mut vacuous) = (String::new(), 0);
+    let corners = of.load(name).corners();
+    let system = of.0().description().name;
+    let mut failures = String::new();
+    let mut vacuous = 0;
     for seed in 0..CORNERS {
         let report = of.run(&corners, seed);
         vacuous += u64::from(report.is_only_vacuous());
@@ -130,7 +134,8 @@ fn corners_pass(of: Scenarios, name: &str) {
 }
 
 fn is_found(of: Scenarios, bug: &PlantedInfo, Search { scenario: name, within }: &Search) {
-    let (scenario, system) = (of.load(name), of.0().description().name);
+    let scenario = of.load(name);
+    let system = of.0().description().name;
     Claims::of(&format!("scenarios/{system}/{name}.toml")).find(&bug.name, *within, |seed| {
         let options = RunOptions::default().planted([&bug.name]);
         let report = of.run_with(&scenario, seed, options);
@@ -167,7 +172,8 @@ fn every_event_happens(of: Scenarios, rare: &[&str]) {
 
 /// Every other run has a planted bug, so that failing runs are frozen too.
 fn frozen_runs_are_the_same(of: Scenarios) {
-    let (swarm, bugs) = (of.load("swarm"), of.0().description().planted);
+    let swarm = of.load("swarm");
+    let bugs = of.0().description().planted;
     for seed in seeds::sample(2, 40) {
         let planted = (seed % 2 == 1).then(|| bugs[seed as usize / 2 % bugs.len()].name.clone());
         let original = of.run_with(&swarm, seed, RunOptions::default().planted(planted).freeze(true));

@@ -93,7 +93,8 @@ impl Transcript {
                 }
                 (Some(What::Commits(before)), What::Commits(index)) => *before = *index,
                 (Some(What::Executes { commands: before, index: of }), What::Executes { commands, index }) => {
-                    (*before, *of) = (*commands, *index);
+                    *before = *commands;
+                    *of = *index;
                 }
                 (Some(before), what) if before == what && !line.who.is_empty() => {}
                 _ => told.push(line.clone()),
@@ -137,7 +138,9 @@ fn in_words(event: &Event) -> Option<What> {
     };
     Some(What::Does(match event.name.as_str() {
         "raft.restored" => {
-            let (term, snapshot, last) = (of("term"), of("snapshot"), of("last"));
+            let term = of("term");
+            let snapshot = of("snapshot");
+            let last = of("last");
             return Some(What::Restores(format!("starts in term {term}: snapshot up to {snapshot}, log up to {last}")));
         }
         "raft.voted" => format!("votes for {} in term {}", of("candidate"), of("term")),

@@ -46,7 +46,8 @@ impl Invariant for MutualExclusion {
             let until_ns = moment.at_ns + (event.left_ns as f64 / (1.0 - CLOCK_DRIFT)) as u64;
             let now = Grant { token: event.token, holder: moment.node, until_ns };
             let Some(before) = this.0.insert(event.name.clone(), now) else { return Ok(()) };
-            let (Acquired { name, token, .. }, is_over) = (event, before.until_ns <= moment.at_ns);
+            let Acquired { name, token, .. } = event;
+            let is_over = before.until_ns <= moment.at_ns;
             ensure!(*token > before.token, about = "token", "the token {token} of `{name}` follows {}", before.token);
             ensure!(is_over, about = "holder", "holds `{name}`, which {} still holds", before.holder.name());
             Ok(())

@@ -39,7 +39,8 @@ kit::args! {
 
 /// Acquires locks, holds each for at most its lease, and releases most of them.
 pub async fn mixed(cx: Client<Params>, args: Mixed) {
-    let (mut client, pace) = (rsm::Client::new(rsm::servers(), cx.params.timeouts()), args.pace());
+    let mut client = rsm::Client::new(rsm::servers(), cx.params.timeouts());
+    let pace = args.pace();
     let once = async |_| {
         let name = format!("l{}", rand::below(args.locks));
         let lease = kit::workload::draw_duration(args.lease);
@@ -67,7 +68,8 @@ kit::args! {
 
 /// Acquires each lock, retrying without a deadline: a lock that is never granted again is a liveness failure.
 pub async fn each(cx: Client<Params>, args: Each) {
-    let (mut client, within) = (rsm::Client::new(rsm::servers(), cx.params.timeouts()), args.deadline.duration());
+    let mut client = rsm::Client::new(rsm::servers(), cx.params.timeouts());
+    let within = args.deadline.duration();
     for name in (0..args.locks).map(|lock| format!("l{lock}")) {
         let held = loop {
             let acquiring = acquire(&mut client, &name, Duration::from_secs(1), within);

@@ -182,7 +182,8 @@ impl JobState {
         for (name, count) in self.maps.iter().flat_map(|task| &task.counters) {
             *counters.entry(name.clone()).or_default() += count;
         }
-        let (maps, reduces) = (progress(&self.maps), progress(&self.reduces));
+        let maps = progress(&self.maps);
+        let reduces = progress(&self.reduces);
         Status { maps, reduces, is_finished, counters }
     }
 

@@ -7,7 +7,9 @@ struct Log(Scheduler, u64);
 impl Log {
     fn submit(&mut self, output: &str, finished: u64) -> Reply {
         let split = Split { file: "in".to_owned(), len: 9, nth: 0, hosts: Vec::new() };
-        let (job, argument, output) = ("word-count".to_owned(), String::new(), output.to_owned());
+        let job = "word-count".to_owned();
+        let argument = String::new();
+        let output = output.to_owned();
         self.apply(Command::Submit(Spec { job, argument, splits: vec![split], reduces: 1, output, finished }))
     }
 

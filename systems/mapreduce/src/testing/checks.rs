@@ -53,7 +53,8 @@ fn same_as_sequential(history: &[Operation<Run, JobResult>]) -> Result<(), Viola
         let (Run { job, expected, words }, Outcome::Ok { at, ret }) = (&operation.op, &operation.outcome) else {
             continue;
         };
-        let (files, found) = (expected.len(), ret.output.len());
+        let files = expected.len();
+        let found = ret.output.len();
         let wrong = expected.iter().zip(&ret.output).position(|(one, other)| one != other);
         let (about, text) = match wrong {
             Some(wrong) => {
@@ -199,7 +200,8 @@ mod tests {
     #[test]
     fn local_splits_come_first() {
         let violations = |order: [u32; 2]| {
-            let (worker, reason) = (NodeId::new(0), Reason::First);
+            let worker = NodeId::new(0);
+            let reason = Reason::First;
             let started = |index, task| {
                 at(0, move || observe!(Started { index, job: 1, is_map: true, task, attempt: 1, worker, reason }))
             };

@@ -65,7 +65,8 @@ impl Params {
 
     /// The conflict between parameters, if there is one.
     pub fn problem(&self) -> Option<Diagnostic> {
-        let (most, default) = (self.dfs.chunkservers.max(self.workers), Params::default());
+        let most = self.dfs.chunkservers.max(self.workers);
+        let default = Params::default();
         let has_delay = self.straggler_delay != default.straggler_delay;
         let has_percent = ![0, default.straggler_percent].contains(&self.straggler_percent);
         let void = |key, cause| {

@@ -102,7 +102,8 @@ fn void(argument: &str, cause: &str) -> Diagnostic {
 
 /// Reads the name of a job, or an empty one.
 fn known_job<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    let (name, known) = (String::deserialize(from)?, jobs::names());
+    let name = String::deserialize(from)?;
+    let known = jobs::names();
     match name.is_empty() || known.contains(&name.as_str()) {
         true => Ok(name),
         false => Err(D::Error::custom(format!("expected one of {}, found `{name}`", known.join(", ")))),
@@ -111,7 +112,8 @@ fn known_job<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
 
 /// Runs one job after another.
 pub async fn jobs(cx: Context<Params>, args: Jobs) {
-    let (mut client, pace) = (Client::new(&cx.params), args.pace());
+    let mut client = Client::new(&cx.params);
+    let pace = args.pace();
     pace.run(&cx, async |number| drop(run(&cx, &mut client, &args, number).await)).await;
 }
 
@@ -163,7 +165,8 @@ async fn all_finished(client: &mut Client) {
 /// Lines for a job, of this length together at least: its own, or a few words, and now and then a line that is much
 /// longer.
 fn text(job: &dyn Job, bytes: usize, word: usize, bad: f64) -> String {
-    let (words, mut text) = (Zipf::new(40, 1), String::new());
+    let words = Zipf::new(40, 1);
+    let mut text = String::new();
     while text.len() < bytes {
         let is_bad = rand::chance(bad);
         if let Some(line) = job.sample().filter(|_| !is_bad) {
@@ -201,7 +204,8 @@ fn draw(args: &Jobs, directory: &str, chunk: usize) -> Drawn {
         name => known.iter().find(|job| **job == name).expect("arguments name known jobs"),
     };
     let find = |argument| jobs::find(name, argument).expect("it is known");
-    let (mut input, is_empty) = (Vec::new(), rand::chance(args.empty));
+    let mut input = Vec::new();
+    let is_empty = rand::chance(args.empty);
     for nth in 0..args.files {
         // The last chunk may have a few bytes, or nearly all.
         let bytes = chunk * args.chunks as usize - rand::below(chunk as u64 * 7 / 8) as usize - chunk / 8;
@@ -226,7 +230,8 @@ fn draw(args: &Jobs, directory: &str, chunk: usize) -> Drawn {
 }
 
 async fn run(cx: &Context<Params>, client: &mut Client, args: &Jobs, number: u64) -> Result<JobResult, OpError> {
-    let (deadline, index) = (args.pace().deadline(), cx.index);
+    let deadline = args.pace().deadline();
+    let index = cx.index;
     let Drawn { name, argument, input, run } =
         draw(args, &format!("in-{index}-{number}"), cx.params.dfs.chunk_bytes as usize);
     for (path, text) in &input {

@@ -53,7 +53,8 @@ impl Mixed {
 
 /// Gets, puts and appends on a few keys. Values are unique, or empty.
 pub async fn mixed(cx: seedbed::Client<Params>, args: Mixed) {
-    let (mut client, pace) = (Client::default(), args.pace());
+    let mut client = Client::default();
+    let pace = args.pace();
     let one = async |number| {
         let key = format!("k{}", rand::below(args.keys));
         let mut value = format!("{}.{number};", cx.index);

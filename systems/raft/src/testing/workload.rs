@@ -71,7 +71,8 @@ kit::args! {
 
 /// Appends and reads.
 pub(super) async fn mixed(cx: Client<Params>, args: Mixed) {
-    let (mut client, pace) = (LogClient::new(), args.pace());
+    let mut client = LogClient::new();
+    let pace = args.pace();
     let one = async |number| {
         let op = if rand::chance(args.reads) { LogOp::Read } else { LogOp::Append((cx.index as u64) << 32 | number) };
         if op == LogOp::Read && rand::chance(args.anywhere) {
@@ -122,7 +123,8 @@ pub(super) async fn read_all(cx: Client<Params>, _: NoArgs) {
         // Without `noop`, a leader that is elected after the last append commits nothing before another one.
         while time::timeout(within, converged.as_mut()).await.is_err() {
             tries += 1;
-            let (id, append) = (last - tries, Request::Append(command(last - tries, 8)));
+            let id = last - tries;
+            let append = Request::Append(command(last - tries, 8));
             let _ = cx.record(LogOp::Append(id), client.perform(&append, within)).await;
         }
     }

@@ -59,7 +59,8 @@ pub(super) fn answered(node: &Node, request: &Request, reply: &Reply) {
 /// A probe that is answered exchanges the tables. One that is not, is repeated through other nodes. The node is
 /// suspected exactly if none of these has an answer. Each member is probed in every round.
 pub(crate) fn probed(node: &Node, other: NodeId, is_suspected: bool) {
-    let (step, members) = (node.monitor.step(), node.view.members());
+    let step = node.monitor.step();
+    let members = node.view.members();
     let calls = step.calls.borrow();
     let direct = calls.iter().find(|call| call.to == other && matches!(call.request, Request::Ping(_)));
     let indirect = || calls.iter().filter(|call| matches!(call.request, Request::PingReq(of) if of == other));
@@ -106,7 +107,8 @@ pub(crate) fn probed_nobody(node: &Node) {
 pub(crate) fn declared_dead(node: &Node, before: &Members) {
     let suspects = &mut node.monitor.records.rounds.borrow_mut().suspects;
     suspects.retain(|of, (member, _)| before.get(*of) == Some(*member));
-    let (after, timeout) = (node.view.members(), node.params.suspicion_timeout.duration());
+    let after = node.view.members();
+    let timeout = node.params.suspicion_timeout.duration();
     for (of, member) in before.iter() {
         let is_due = member.health == Health::Suspect
             && suspects.entry(of).or_insert((member, time::now())).1.elapsed() >= timeout;

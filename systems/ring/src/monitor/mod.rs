@@ -91,7 +91,8 @@ impl Step {
 impl Node {
     /// This node, for a step whose calls the monitor records.
     pub(crate) fn step(&self) -> Node {
-        let (rings, members) = (self.view.rings(), self.view.members());
+        let rings = self.view.rings();
+        let members = self.view.members();
         let step = Step { rings, members, calls: RefCell::default(), synchronized: RefCell::default() };
         Node { monitor: Monitor { step: Some(Rc::new(step)), ..self.monitor.clone() }, ..self.clone() }
     }
@@ -161,7 +162,8 @@ pub(crate) async fn answer(node: &Node, from: NodeId, request: &Request) -> Opti
         (Request::Merge(entries), Reply::Ok) => {
             let lacks = entries.iter().find(|(key, theirs)| !versions::has_seen(&node.store.get(key), theirs));
             always!(lacks.is_none(), "ring.acknowledged-versions-are-stored", "{lacks:?}");
-            let (mine, theirs) = (step.status_of(node.me), step.status_of(from));
+            let mine = step.status_of(node.me);
+            let theirs = step.status_of(from);
             let are_members = mine < Some(Status::Draining) && theirs < Some(Status::Left);
             always!(are_members, "ring.only-members-exchange-versions", "{mine:?} takes versions from {theirs:?}");
         }

@@ -45,7 +45,8 @@ pub(super) fn read(node: &Node, key: &str, own: &Versions, reply: &Reply) {
 /// A write goes to the owners. With sloppy quorums, the first fallback nodes that answer replace the owners that do
 /// not. It is acknowledged exactly if enough different nodes have stored it.
 pub(super) fn written(node: &Node, key: &str, versions: &Versions, as_hint: bool, is_done: bool) {
-    let (step, sloppy) = (node.monitor.step(), node.params.sloppy);
+    let step = node.monitor.step();
+    let sloppy = node.params.sloppy;
     let calls = step.calls.borrow();
     let partition = step.rings.layout.partition_of(key);
     let rings = step.rings.owners(partition);
@@ -79,7 +80,8 @@ pub(super) fn written(node: &Node, key: &str, versions: &Versions, as_hint: bool
 /// A coordinator has gossiped since its start, unless it was the only member. It asks all owners: with sloppy quorums,
 /// all that are alive.
 fn coordinates(node: &Node, owners: &Set<NodeId>, calls: &[&Call]) {
-    let (step, sloppy) = (node.monitor.step(), node.params.sloppy);
+    let step = node.monitor.step();
+    let sloppy = node.params.sloppy;
     always!(node.monitor.records.has_heard.get() || group::home().nodes().len() == 1, "ring.coordinator-has-gossiped");
     let is_due = |owner: &&NodeId| **owner != node.me && (!sloppy || step.was_alive(node, **owner));
     let skipped = owners.iter().filter(is_due).find(|owner| calls.iter().all(|call| call.to != **owner));

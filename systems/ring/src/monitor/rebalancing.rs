@@ -8,7 +8,8 @@ use crate::server::Node;
 
 /// A node goes through the statuses in order, and each has its condition.
 pub(crate) fn sets_status(node: &Node, of: NodeId, status: Status) {
-    let (from, sloppy) = (node.status_of(of), node.params.sloppy);
+    let from = node.status_of(of);
+    let sloppy = node.params.sloppy;
     let is_due = match (of == node.me, from, status) {
         (true, Status::Left, Status::Joining) | (true, Status::Draining, Status::Left) => node.store.keys().is_empty(),
         (true, Status::Up, Status::Leaving) => true,

@@ -24,7 +24,8 @@ pub(crate) fn merged(parts: &[&Versions], merge: &Versions, conflicts: Conflicts
 
 /// A write takes the next dot of its actor, and replaces exactly the siblings that its client has seen.
 pub(crate) fn written(before: &Versions, actor: Actor, write: &Write, at: u64, after: &Versions, conflicts: Conflicts) {
-    let (mut siblings, mut seen) = (before.siblings.clone(), highest([&before.seen, &write.context].into_iter()));
+    let mut siblings = before.siblings.clone();
+    let mut seen = highest([&before.seen, &write.context].into_iter());
     siblings.retain(|dot, _| conflicts != Conflicts::Siblings || write.context.count(dot.0) < dot.1);
     let count = seen.entry(actor).or_default();
     *count += 1;

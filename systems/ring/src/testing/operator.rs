@@ -54,7 +54,8 @@ seedbed::node_local! {
 /// The precondition of all actions: the node exists, and the ring can have more nodes than a key has owners or than it
 /// has at first.
 fn can_change(params: &Params, args: &Which, can_grow: bool) -> Result<(), Diagnostic> {
-    let (all, replicas) = (params.nodes + params.spares, params.replicas);
+    let all = params.nodes + params.spares;
+    let replicas = params.replicas;
     match args.node {
         Some(nth) if nth >= all => Err(Diagnostic::error(format!("there is no node {nth} to act on"))
             .label(format!("expected a `node` from 0 to {}", all - 1))
@@ -152,7 +153,8 @@ async fn act(
 ) -> Outcome {
     let all = nodes().nodes();
     // Once a request is sent, no other node is chosen: the request may take effect although its reply is lost.
-    let (named, chosen) = (args.node.map(|nth| all[nth]), Cell::new(None));
+    let named = args.node.map(|nth| all[nth]);
+    let chosen = Cell::new(None);
     let any = |of: &[NodeId]| of[rand::below(of.len() as u64) as usize];
     let is_named = |node: &NodeId| chosen.get().or(named).is_none_or(|named| named == *node);
     let backoff = Backoff::new(ATTEMPT, all.len());

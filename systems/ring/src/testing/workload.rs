@@ -44,7 +44,8 @@ pub async fn mixed(cx: seedbed::Client<Params>, args: Mixed) {
 }
 
 async fn run(cx: seedbed::Client<Params>, pace: Pace, keys: u64, reads: f64, deletes: f64) {
-    let (mut client, is_strict) = (Client::new(&cx.params), cx.params.is_strict());
+    let mut client = Client::new(&cx.params);
+    let is_strict = cx.params.is_strict();
     let by_time = cx.params.conflicts == Conflicts::LastWriterWins;
     let once = async |number: u64| {
         let nth = rand::below(keys);
@@ -100,7 +101,8 @@ pub async fn settle(cx: seedbed::Client<Params>, args: Settle) {
     };
     last.ok(values);
     if seedbed::system::quiet_time_left().is_some() {
-        let (mut client, by_time) = (Client::new(&cx.params), cx.params.conflicts == Conflicts::LastWriterWins);
+        let mut client = Client::new(&cx.params);
+        let by_time = cx.params.conflicts == Conflicts::LastWriterWins;
         let op = RingOp::Put { key: LAST_KEY.to_owned(), value: u64::MAX, replaces: Vec::new(), by_time };
         while cx.record(op.clone(), client.put(LAST_KEY, Some(u64::MAX), Duration::from_secs(2))).await.is_err() {}
     }
@@ -132,7 +134,8 @@ pub(super) async fn settled(params: &Params) -> Option<Settled> {
         tables.push(members);
         all.insert(node, keys.into_iter().collect());
     }
-    let (layout, up) = (params.layout(), tables.first()?.with(&[Status::Up]));
+    let layout = params.layout();
+    let up = tables.first()?.with(&[Status::Up]);
     let ring = HashRing::new(&up, layout);
     let owns_all =
         |(node, keys): (_, &Set<String>)| keys.iter().all(|key| ring.owners(layout.partition_of(key)).contains(node));

@@ -177,7 +177,8 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// Makes the change that `decide` derives from the latest configuration. Retries after a conflict with another
 /// operator, and returns whether the controller has confirmed the change.
 pub(super) async fn change(cx: &Client<Params>, decide: impl Fn(&Config) -> Change) -> bool {
-    let (action, began) = (new_client_id(), time::now());
+    let action = new_client_id();
+    let began = time::now();
     let is_made = try_change(cx, action, decide).await;
     if began.elapsed() < TIMEOUT {
         note(OperatorStep::Finished(action));

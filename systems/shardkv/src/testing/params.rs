@@ -79,7 +79,8 @@ rsm::params! {
 impl Params {
     /// Explains a parameter that another one leaves without effect, if there is one.
     pub(super) fn conflict(&self) -> Option<Diagnostic> {
-        let (default, balances) = (Params::default(), self.moves_per_minute > 0);
+        let default = Params::default();
+        let balances = self.moves_per_minute > 0;
         Some(if balances && self.report_interval == Time::ZERO {
             Diagnostic::error("`moves_per_minute` has no effect, since `report_interval = \"0s\"` reports no load")
                 .help("remove one of them")

@@ -71,7 +71,8 @@ impl<'a> Lab<'a> {
     }
 
     fn put(&self, key: &str, value: &str) -> Option<()> {
-        let (key, value) = (key.to_owned(), value.to_owned());
+        let key = key.to_owned();
+        let value = value.to_owned();
         self.wait(self.client(async move |client| put(client, &key, &value).await), TIMEOUT)?
     }
 
@@ -181,7 +182,8 @@ mod basic_fail {
         for seed in sample() {
             let run = run(seed, None, LinkConfig::default(), 2, |lab| {
                 lab.settle()?;
-                let (before, began) = (lab.sim.received(lab.view), lab.now());
+                let before = lab.sim.received(lab.view);
+                let began = lab.now();
                 let job = lab.client(async |client| {
                     for i in 0..PUTS {
                         put(client, "a", &i.to_string()).await?;
@@ -421,7 +423,8 @@ mod concurrent_same {
         let (primary, backup) = lab.settle()?;
         let writer = async move |client: &mut Client| {
             for i in 0..40 {
-                let (key, value) = (rand::below(KEYS).to_string(), format!("{}.{i};", node::this().name()));
+                let key = rand::below(KEYS).to_string();
+                let value = format!("{}.{i};", node::this().name());
                 match appends {
                     true => append(client, &key, &value).await?,
                     false => put(client, &key, &value).await?,
@@ -478,7 +481,8 @@ mod repeated_crash {
         let wrong = Rc::new(Cell::new(0));
         let done: Vec<Rc<Cell<u64>>> = (0..3).map(|_| Rc::default()).collect();
         for done in &done {
-            let (wrong, done) = (wrong.clone(), done.clone());
+            let wrong = wrong.clone();
+            let done = done.clone();
             let _endless: Job<()> = lab.client(async move |client| {
                 let mine = node::this().name();
                 let mut written = String::new();

@@ -25,8 +25,10 @@ fn transcript(scenario: &str) -> (Report, String) {
         if LEFT_OUT.iter().any(|left_out| what.starts_with(left_out)) {
             continue;
         }
-        let (s, us) = (at_ns / 1_000_000_000, at_ns / 1_000 % 1_000_000);
-        let (node, kind) = (node.as_deref().unwrap_or("-"), kind.name());
+        let s = at_ns / 1_000_000_000;
+        let us = at_ns / 1_000 % 1_000_000;
+        let node = node.as_deref().unwrap_or("-");
+        let kind = kind.name();
         writeln!(text, "{s}.{us:06}  {node:<8}  {kind:<5}  {what}").expect("a string takes everything");
     }
     for what in &report.held_probes {

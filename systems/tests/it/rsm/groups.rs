@@ -60,7 +60,8 @@ async fn replica(name: &str, port: u16) {
         empty_disk: driver::EmptyDisk::New,
         members: Membership::of(members(group).into_iter().map(|node| Id(node.index() as u64))),
     };
-    let (reads, limits) = (Reads::Index, Limits::default());
+    let reads = Reads::Index;
+    let limits = Limits::default();
     let options = Options { raft, reads, snapshot_bytes: 1_000, expansion_percent: 100, limits };
     service::run(options, Counter::default(), port + 1, |_| {}).await;
 }

@@ -38,13 +38,16 @@ impl<'a> Lab<'a> {
         let replicas: Replicas = Rc::new(RefCell::new(vec![None; SERVERS as usize]));
         let log = Log::default();
         let servers = (0..SERVERS).map(|id| {
-            let (replicas, log) = (replicas.clone(), log.clone());
+            let replicas = replicas.clone();
+            let log = log.clone();
             sim.node_in_role("server", &format!("server-{id}"), move || {
-                let (replicas, log) = (replicas.clone(), log.clone());
+                let replicas = replicas.clone();
+                let log = log.clone();
                 async move {
                     let started = |replica: &Replica<Counter>| {
                         replicas.borrow_mut()[id as usize] = Some(replica.clone());
-                        let (replica, log) = (replica.clone(), log.clone());
+                        let replica = replica.clone();
+                        let log = log.clone();
                         task::spawn(async move { coordinator(id, replica, log).await });
                     };
                     service::run(options(), Counter::default(), 2, started).await;
@@ -134,7 +137,8 @@ fn two_leaderships_in_a_row_are_told_apart(sim: &Sim) {
     let (server, first) = lab.leader(0);
     sim.run_for(ms(500));
     let transfer = |from: usize, to: usize| {
-        let (at, request) = (lab.servers[from].port(2), service::Admin::Transfer(to as u64));
+        let at = lab.servers[from].port(2);
+        let request = service::Admin::Transfer(to as u64);
         let job = sim.client(&format!("operator-{from}"), async move {
             rpc::call::<service::Service<Counter>>(at, &service::Request::Admin(request), LONG).await
         });

@@ -11,7 +11,8 @@ use super::lab::*;
 /// How many shards each group of a configuration owns, if all shards have owners and the counts differ by at most one.
 fn balanced(config: &Config) -> Option<Vec<usize>> {
     let counts: Vec<usize> = config.groups.keys().map(|gid| config.owned_by(*gid).count()).collect();
-    let (least, most) = (counts.iter().min()?, counts.iter().max()?);
+    let least = counts.iter().min()?;
+    let most = counts.iter().max()?;
     let is_owned = config.owners.iter().all(|owner| owner.is_some_and(|gid| config.groups.contains_key(&gid)));
     (is_owned && most - least <= 1).then_some(counts)
 }
@@ -85,7 +86,8 @@ fn concurrent_leave_join(lab: &mut Lab) -> Option<(Vec<Gid>, bool)> {
     let jobs: Vec<_> = (0..10_u16)
         .map(|i| {
             lab.start(async move |params| {
-                let (stays, goes) = (100 + 10 * i, 101 + 10 * i);
+                let stays = 100 + 10 * i;
+                let goes = 101 + 10 * i;
                 number(configure(&params, joining(&[goes])).await?)?;
                 number(configure(&params, joining(&[stays])).await?)?;
                 number(configure(&params, leaving(&[goes])).await?)

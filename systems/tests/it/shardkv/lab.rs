@@ -72,7 +72,8 @@ impl<'a> Lab<'a> {
         let controller = controller.collect();
         let groups = (1..=params.groups).map(|gid| {
             let nodes = (0..params.servers).map(|i| {
-                let (params, replicas) = (shared.clone(), replicas.clone());
+                let params = shared.clone();
+                let replicas = replicas.clone();
                 let boot = move || {
                     let replicas = replicas.clone();
                     let started = move |replica: &Replica<Group>| {
@@ -173,7 +174,8 @@ impl<'a> Lab<'a> {
     /// The lengths of all files of the groups' servers.
     pub(crate) fn bytes_on_disk(&self) -> Option<u64> {
         let walk = async || {
-            let (mut paths, mut bytes) = (vec!["shard".to_owned()], 0);
+            let mut paths = vec!["shard".to_owned()];
+            let mut bytes = 0;
             while let Some(path) = paths.pop() {
                 match fs::read_dir(&path).await {
                     Ok(names) => paths.extend(names.iter().map(|name| format!("{path}/{name}"))),

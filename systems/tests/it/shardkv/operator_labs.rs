@@ -23,7 +23,8 @@ fn an_operator_that_is_cut_off_leaves_nothing_half_done() {
                 let job = lab.start(async move |params| {
                     groups::controller_client(&params).command(command, time::now() + PATIENCE).await
                 });
-                let (from, to) = (lab.controller.clone(), vec![job.node()]);
+                let from = lab.controller.clone();
+                let to = vec![job.node()];
                 let _cut = lab.sim.inject(Fault::OneWay { from, to });
                 let has_begun = || {
                     let replicas = lab.replicas.borrow();

@@ -243,7 +243,8 @@ fn ten_clients_on_random_keys_are_linearizable() {
     let operate = async |client: &mut Client, process: u32| {
         let mut history = Vec::new();
         for number in 0..30 {
-            let (key, value) = (key(rand::below(KEYS as u64) as usize), format!("{process}.{number};"));
+            let key = key(rand::below(KEYS as u64) as usize);
+            let value = format!("{process}.{number};");
             let op = match rand::below(3) {
                 0 => StoreOp::Append { key, value },
                 1 => StoreOp::Put { key, value },
@@ -346,7 +347,8 @@ fn challenge_2_shards_are_served_as_soon_as_they_arrive() {
         lab.join(&[2, 3])?;
         lab.settle()?;
         lab.put_all(30)?;
-        let (first, all) = (owned(lab, 30, 1)?, 30);
+        let first = owned(lab, 30, 1)?;
+        let all = 30;
         lab.crash_group(1);
         lab.leave(&[3])?;
         lab.sim.run_for(ms(1_500));
@@ -381,7 +383,8 @@ fn progress_during_joins_and_leaves() {
         let run = run(seed, None, LinkConfig::default(), &params(3), |lab| {
             lab.put_all(KEYS)?;
             let reader = lab.client(async |client| {
-                let (mut gets, until) = (0, time::now() + Duration::from_secs(4));
+                let mut gets = 0;
+                let until = time::now() + Duration::from_secs(4);
                 while time::now() < until {
                     get(client, &key(0)).await?;
                     gets += 1;

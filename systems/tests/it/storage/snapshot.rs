@@ -113,7 +113,8 @@ async fn values_and_bytes_are_read_as_they_were_written() {
 async fn any_part_is_found_by_its_offset() {
     let snapshots = Snapshots::open("snapshots").await.unwrap();
     save(&snapshots, 11).await.unwrap();
-    let (whole, file) = (state(11), OpenOptions::new().write(true).open(&path(11)).await.unwrap());
+    let whole = state(11);
+    let file = OpenOptions::new().write(true).open(&path(11)).await.unwrap();
     let damaged = 40_000;
     let byte = fs::read(&path(11)).await.unwrap()[damaged];
     for damages in [false, true] {
@@ -141,7 +142,8 @@ async fn any_part_is_found_by_its_offset() {
 async fn a_discarded_snapshot_leaves_no_temporary_file() {
     let snapshots = Snapshots::open("snapshots").await.unwrap();
     // Two of one index at a time: one of one's own, and one from elsewhere.
-    let (mut own, mut other) = (snapshots.create(7).await.unwrap(), snapshots.create(7).await.unwrap());
+    let mut own = snapshots.create(7).await.unwrap();
+    let mut other = snapshots.create(7).await.unwrap();
     own.write(&state(7)).await.unwrap();
     other.write(b"something else").await.unwrap();
     other.discard().await;

@@ -129,7 +129,8 @@ impl Model {
         }
         let problem = self.problem(recovery, &contents, quiet);
         assert!(problem.is_none(), "{problem:?}\nrecovery: {recovery:?}\nlog: {contents:?}\nmodel: {self:#?}");
-        let (first, last) = (recovery.first, recovery.last);
+        let first = recovery.first;
+        let last = recovery.last;
         self.seen.lost += contents.values().filter(|payload| payload.is_none()).count() as u64;
         self.now = State { first: (first, first), entries: contents, acked: last };
     }
@@ -137,7 +138,8 @@ impl Model {
     fn problem(&self, recovery: &Recovery, contents: &Contents, quiet: bool) -> Option<String> {
         let state = &self.now;
         let image = fs::crash_image(seedbed::node::this(), Loss::Everything);
-        let (first, last) = (recovery.first, recovery.last);
+        let first = recovery.first;
+        let last = recovery.last;
         if !(state.first.0..=state.first.1).contains(&first) {
             return Some(format!("it begins with {first}"));
         }
@@ -226,7 +228,8 @@ async fn live(model: Rc<RefCell<Model>>, options: Options, markings: &[Marking])
 
 async fn work(wal: &Wal, model: &RefCell<Model>) -> Result<(), StorageError> {
     while !rand::chance(0.02) {
-        let (first, last) = (wal.first(), wal.last());
+        let first = wal.first();
+        let last = wal.last();
         match rand::below(9) {
             0..=5 => {
                 for _ in 0..rand::between(1, 6) {
@@ -365,7 +368,8 @@ fn many(torment: Torture, outcomes: &[&str]) -> Seen {
         ];
         counts.into_iter().filter(|(_, count)| *count > 0).map(|(outcome, _)| outcome)
     });
-    let (sample, mut seen) = (seeds::sample(12, 1_000), Seen::default());
+    let sample = seeds::sample(12, 1_000);
+    let mut seen = Seen::default();
     for seed in sample.clone() {
         seen.add(run(seed));
     }

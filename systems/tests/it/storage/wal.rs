@@ -75,7 +75,8 @@ fn lives(disks: DiskConfig, lives: u32, code: impl AsyncFn(u32) + Send + 'static
             let done = Rc::new(RefCell::new(0));
             let log = done.clone();
             let node = sim.node("a", move || {
-                let (code, log) = (code.clone(), log.clone());
+                let code = code.clone();
+                let log = log.clone();
                 async move {
                     code(node::incarnation()).await;
                     *log.borrow_mut() += 1;
@@ -334,7 +335,8 @@ fn struck(during: impl FnOnce(&Sim, NodeId) + Send, code: impl AsyncFn() + Send 
         let done = Rc::new(RefCell::new(false));
         let log = done.clone();
         let node = sim.node("a", move || {
-            let (code, log) = (code.clone(), log.clone());
+            let code = code.clone();
+            let log = log.clone();
             async move {
                 code().await;
                 *log.borrow_mut() = true;

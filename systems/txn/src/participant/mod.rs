@@ -141,7 +141,8 @@ impl Participant {
             Access::List { key, .. } | Access::Read { key, .. } => (key..key + 1, false),
             Access::Scan { from, to, .. } => (from..to.max(from), false),
         };
-        let (id, snapshot) = (of.id, of.snapshot.filter(|_| !writes));
+        let id = of.id;
+        let snapshot = of.snapshot.filter(|_| !writes);
         self.txns.iter().filter_map(move |(other, local)| {
             let (work, promise) = match local {
                 Local::Active(work) => (work, None),
@@ -164,7 +165,8 @@ impl Participant {
 
     fn conflict(&self, txn: &Txn, access: &Access) -> Conflict {
         let is_read = !matches!(access, Access::Append { .. } | Access::Write { .. });
-        let (mut wounded, mut must_wait) = (Vec::new(), false);
+        let mut wounded = Vec::new();
+        let mut must_wait = false;
         for (other, age, is_prepared) in self.holders(txn, access) {
             // Equal ages: the holder is an abandoned attempt of the same client.
             let is_older = if planted!("txn.retry-loses-its-age") { txn.id <= age } else { txn.age <= age };
@@ -231,7 +233,8 @@ impl Participant {
         let local = self.txns.entry(id).or_insert(Local::Active(new));
         let Local::Active(work) = local else { return Reply::Aborted };
         work.used = at.now;
-        let (participant, is_snapshot) = (self.number, work.txn.snapshot.is_some());
+        let participant = self.number;
+        let is_snapshot = work.txn.snapshot.is_some();
         seedbed::event::note(Accessed { index: at.index, participant, txn: id, access: access.clone(), is_snapshot });
         let done = self.versions.read(&access, work.txn.snapshot.unwrap_or(Ts::MAX), &work.writes);
         match &done {
@@ -277,7 +280,8 @@ impl Participant {
             self.abort(at, txn);
             return Vote::No;
         }
-        let (is_read_only, reads) = (work.writes.is_empty(), work.reads.clone());
+        let is_read_only = work.writes.is_empty();
+        let reads = work.reads.clone();
         if is_read_only && planted!("txn.read-only-releases-early") {
             self.txns.insert(txn, Local::Finished(None));
             return Vote::ReadOnly;
@@ -421,7 +425,8 @@ impl StateMachine for Participant {
     type Answer = Reply;
 
     fn apply(&mut self, at: &At, command: Command) -> Reply {
-        let (Watermarks { floor, horizon }, newest) = (self.watermarks, self.newest);
+        let Watermarks { floor, horizon } = self.watermarks;
+        let newest = self.newest;
         let reply = self.change(at, command);
         let advances = floor <= self.watermarks.floor && horizon <= self.watermarks.horizon && newest <= self.newest;
         always!(advances, "txn.marks-advance", "{:?} after {floor:?} and {horizon}", self.watermarks);
@@ -468,7 +473,8 @@ impl StateMachine for Participant {
     }
 
     fn digest(&self) -> u64 {
-        let (mut hasher, mut outcomes) = (XxHash3_64::new(), 0_u64);
+        let mut hasher = XxHash3_64::new();
+        let mut outcomes = 0_u64;
         for (id, local) in &self.txns {
             let (Work { txn, reads, writes, latest, used }, promise) = match local {
                 Local::Active(work) => (work, None),

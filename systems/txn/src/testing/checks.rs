@@ -71,7 +71,8 @@ impl Invariant for AtomicCommit {
             let prepared = this.prepared.get(&event.txn);
             // Readers of earlier snapshots do not wait for it.
             let least = prepared.and_then(|prepared| prepared.values().max()).copied().unwrap_or_default();
-            let (txn, ts) = (event.txn, event.ts);
+            let txn = event.txn;
+            let ts = event.ts;
             ensure!(
                 ts > least,
                 about = "timestamp",
@@ -350,7 +351,8 @@ impl Invariant for LocksHeld {
             }
             let holders = this.prepared.entry(event.participant).or_default();
             for holder in holders.iter().filter(|holder| holder.txn != event.txn) {
-                let (txn, other) = (event.txn, holder.txn);
+                let txn = event.txn;
+                let other = holder.txn;
                 let written = event.keys.iter().find(|key| uses(holder, key));
                 if let Some(key) = written.or_else(|| holder.keys.iter().find(|key| uses(event, key))) {
                     return Err(Violation::new(format!(

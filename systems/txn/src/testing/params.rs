@@ -74,7 +74,8 @@ impl Params {
 
     /// Explains a parameter that another one excludes or leaves without effect, if there is one.
     pub(super) fn conflict(&self) -> Option<Diagnostic> {
-        let (default, is_three_phase) = (Params::default(), self.protocol == Protocol::ThreePhase);
+        let default = Params::default();
+        let is_three_phase = self.protocol == Protocol::ThreePhase;
         let sessions = |of: &Params| (of.session_timeout, of.max_sessions, of.client_session_timeout);
         Some(if is_three_phase && (self.concurrency, self.timestamps) != (Concurrency::Locking, Timestamps::Oracle) {
             Diagnostic::error("three-phase commit needs `concurrency = \"locking\"` and `timestamps = \"oracle\"`")

@@ -70,8 +70,10 @@ kit::args! {
 impl Mixed {
     /// Whether each argument has an effect, and all values are unique on so many clients.
     pub(super) fn fits(&self, clients: usize, are_lists: bool) -> Result<(), Diagnostic> {
-        let (default, (fewest, most)) = (Mixed::default(), self.accesses);
-        let (sets_reads, sets_scans) = (self.reads != default.reads, self.scans != default.scans && self.scans > 0.0);
+        let default = Mixed::default();
+        let (fewest, most) = self.accesses;
+        let sets_reads = self.reads != default.reads;
+        let sets_scans = self.scans != default.scans && self.scans > 0.0;
         Err(if clients > 100 {
             Diagnostic::error("the written values are unique on at most 100 clients")
                 .label(format!("found {clients}"))
@@ -105,7 +107,8 @@ pub async fn registers(cx: seedbed::Client<Params>, args: Mixed) {
 }
 
 async fn mixed(cx: seedbed::Client<Params>, args: Mixed, first: Key) {
-    let (mut client, pace) = (Client::new(cx.params.clone()), args.pace());
+    let mut client = Client::new(cx.params.clone());
+    let pace = args.pace();
     let keys = Zipf::new(args.keys, args.zipf);
     let once = async |number: u64| {
         let only_reads = rand::chance(args.only_reads);
@@ -135,7 +138,8 @@ async fn mixed(cx: seedbed::Client<Params>, args: Mixed, first: Key) {
             }
             _ if only_reads => vec![read(draw()), read(draw())],
             Shape::Skew => {
-                let (one, other) = (draw(), draw());
+                let one = draw();
+                let other = draw();
                 vec![read(one), read(other), write(one)]
             }
             Shape::Fork => vec![write(draw())],
@@ -195,7 +199,8 @@ async fn balance(transaction: &mut Transaction<'_>, account: u64) -> Result<u64,
 
 /// Moves money between accounts, and adds them up.
 pub async fn bank(cx: seedbed::Client<Params>, args: Accounts) {
-    let (mut client, pace) = (Client::new(cx.params.clone()), args.pace());
+    let mut client = Client::new(cx.params.clone());
+    let pace = args.pace();
     let accounts = args.accounts;
     let once = async |_| {
         if rand::chance(args.audits) {
@@ -213,7 +218,8 @@ pub async fn bank(cx: seedbed::Client<Params>, args: Accounts) {
         let to = (from + 1 + rand::below(accounts - 1)) % accounts;
         let amount = rand::between(1, 10);
         let transfer = async |transaction: &mut Transaction<'_>| {
-            let (left, there) = (balance(transaction, from).await?, balance(transaction, to).await?);
+            let left = balance(transaction, from).await?;
+            let there = balance(transaction, to).await?;
             if let Some(left) = left.checked_sub(amount) {
                 transaction.write(ACCOUNTS + from, left).await?;
                 transaction.write(ACCOUNTS + to, there + amount).await?;
@@ -242,7 +248,8 @@ pub async fn settle(cx: seedbed::Client<Params>, args: Settle) {
     if cx.index > 0 {
         return;
     }
-    let (mut client, within) = (Client::new(cx.params.clone()), args.deadline.duration());
+    let mut client = Client::new(cx.params.clone());
+    let within = args.deadline.duration();
     let pause = Duration::from_millis(20);
     let all = async |transaction: &mut Transaction<'_>| {
         transaction.access(Access::Scan { from: REGISTERS, to: END, found: None }).await.map(drop)

@@ -73,7 +73,8 @@ impl Side {
     /// The share of the histories that are decided, in percent, and the median time in milliseconds.
     fn summary(&mut self) -> (f64, f64) {
         self.times.sort_unstable();
-        let (all, median) = (self.times.len(), self.times[self.times.len() / 2]);
+        let all = self.times.len();
+        let median = self.times[self.times.len() / 2];
         (100.0 * self.decided as f64 / all as f64, median.as_secs_f64() * 1e3)
     }
 }
@@ -144,12 +145,15 @@ fn main() {
     for model in MODELS.into_iter().filter(|model| is_asked(model)) {
         for clients in [5, 20, 50] {
             for loss in [0, 20, 40, 60] {
-                let (family, mut both) = (Family { clients, loss, each: 10 }, Both::default());
+                let family = Family { clients, loss, each: 10 };
+                let mut both = Both::default();
                 visit(model, family, 0..histories, &mut both);
-                let ((ours, ours_ms), (theirs, theirs_ms)) = (both.ours.summary(), both.theirs.summary());
+                let (ours, ours_ms) = both.ours.summary();
+                let (theirs, theirs_ms) = both.theirs.summary();
                 let mut promised = String::new();
                 if clients <= 20 && loss <= 40 {
-                    let (all, mut decided) = (20 * histories, Decided(0));
+                    let all = 20 * histories;
+                    let mut decided = Decided(0);
                     visit(model, family, 0..all, &mut decided);
                     promised = format!("   {:7} of {all}", decided.0);
                     missed.extend((100 * decided.0 < 99 * all).then_some((model, family)));

@@ -34,7 +34,9 @@ fn main() {
         return;
     };
     println!("{:24} {:18} {:12} {:>12} {:>12} {:>8}", "file", "mode", "verdict", "ours ms", "reference ms", "ratio");
-    let (mut ours, mut reference, mut slower) = (0.0, 0.0, 0);
+    let mut ours = 0.0;
+    let mut reference = 0.0;
+    let mut slower = 0;
     // As with other benches: a word that the names of the files have.
     let filter = std::env::args().skip(1).find(|argument| !argument.starts_with('-')).unwrap_or_default();
     for row in recorded::table(&directory).into_iter().filter(|row| row.file.contains(&filter)) {
@@ -62,7 +64,8 @@ fn main() {
 /// 20 clients, 2,000 operations, 10 keys, all of which 5 % of the operations scan; as they are, and with one get made
 /// wrong.
 fn with_scans() {
-    let (mut right, mut wrong) = (Vec::new(), Vec::new());
+    let mut right = Vec::new();
+    let mut wrong = Vec::new();
     for seed in 0..SEEDS {
         let mut history = scans::history(seed);
         let (accepted, ms) = time::<Store>(&history);
@@ -80,7 +83,8 @@ fn with_scans() {
     }
     for (what, mut times) in [("linearizable", right), ("ILLEGAL", wrong)] {
         times.sort_by(f64::total_cmp);
-        let (median, most) = (times[times.len() / 2], times[times.len() - 1]);
+        let median = times[times.len() / 2];
+        let most = times[times.len() - 1];
         println!("{SEEDS} histories with scans, {what:12}: median {median:8.3} ms, longest {most:8.3} ms");
     }
 }

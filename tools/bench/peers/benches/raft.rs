@@ -219,7 +219,8 @@ fn simulated(c: &mut Criterion) {
         || run(&*raft_log::system(), &scenario, 1, RunOptions::default()).unwrap_or_else(|error| panic!("{error}"));
     let report = simulate();
     assert_eq!(report.outcome, Outcome::Pass, "{:?}", report.failure);
-    let (seconds, proposals) = (report.virtual_ns / 1_000_000_000, report.counters["ops_ok"]);
+    let seconds = report.virtual_ns / 1_000_000_000;
+    let proposals = report.counters["ops_ok"];
     println!("{proposals} operations in {:.2} virtual seconds", report.virtual_ns as f64 / 1e9);
     let mut group = c.benchmark_group("a simulated cluster");
     group.throughput(Throughput::Elements(seconds)).sample_size(10);

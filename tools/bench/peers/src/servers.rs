@@ -102,7 +102,8 @@ fn main() {
     println!("{:<10} {:>8} {:>13} {:>6} {:>16}", "CPU", "real, s", "simulated, s", "ratio", "times real time");
     for case in CASES.iter().filter(|case| names.is_empty() || names.iter().any(|name| name == case.name)) {
         let client = Executable::cargo(APPS, &format!("{}-client", case.name)).prepare().unwrap();
-        let (real, (simulated, span)) = (for_real(case, &client), simulate(case, &client));
+        let real = for_real(case, &client);
+        let (simulated, span) = simulate(case, &client);
         println!(
             "{:<10} {real:>8.2} {simulated:>13.2} {:>6.2} {:>16.0}",
             case.name,
@@ -176,7 +177,9 @@ fn simulate(case: &Case, client: &Path) -> (f64, f64) {
         let run_client = |name, args: Vec<String>| {
             let program = Program::new(client).args(args);
             let job = sim.client(name, async move {
-                let (mut child, mut history, began) = (program.spawn(), String::new(), seedbed::time::now());
+                let mut child = program.spawn();
+                let mut history = String::new();
+                let began = seedbed::time::now();
                 while let Some(line) = child.next_line().await {
                     history += &line;
                 }

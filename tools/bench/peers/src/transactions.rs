@@ -44,7 +44,9 @@ fn history(store: Store, transactions: usize, writes_per_key: u64, seed: u64) ->
     let mut lists: Vec<Vec<u64>> = Vec::new();
     let mut newest: Vec<usize> = Vec::new();
     let mut open: Vec<Option<Open>> = vec![None; 10];
-    let (mut done, mut writes, mut now) = (Vec::new(), 0, 0);
+    let mut done = Vec::new();
+    let mut writes = 0;
+    let mut now = 0;
     while done.len() < transactions {
         now += 1;
         let process = draws.below(10) as usize;
@@ -162,14 +164,19 @@ fn holds(history: &History, level: String) -> bool {
 /// Both give the same verdict for every level, if ours has no budget to search for the order of unread appends. The
 /// other side has no such search, so it misses the violations that need one.
 fn agree(histories: u64) {
-    let (mut compared, mut violated, mut searched) = (0, 0, 0);
+    let mut compared = 0;
+    let mut violated = 0;
+    let mut searched = 0;
     for seed in 0..histories {
         for store in [Store::Serial, Store::Snapshot, Store::Deferred] {
             let history = history(store, 5 + seed as usize % 60, 8, seed);
-            let (report, whole, other) = (check(&history, 0), check(&history, BUDGET), for_adya(&history));
+            let report = check(&history, 0);
+            let whole = check(&history, BUDGET);
+            let other = for_adya(&history);
             for level in Level::all() {
                 let Some(name) = name(level) else { continue };
-                let (ours, theirs) = (report.worst(level).is_none(), holds(&other, name));
+                let ours = report.worst(level).is_none();
+                let theirs = holds(&other, name);
                 compared += 1;
                 violated += u32::from(!ours);
                 searched += u32::from(ours && whole.worst(level).is_some());

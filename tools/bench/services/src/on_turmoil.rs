@@ -13,7 +13,8 @@ fn main() {
     builder.simulation_duration(Duration::MAX).min_message_latency(latency).max_message_latency(latency).rng_seed(1);
     let mut sim = builder.build();
     for (command, host) in std::env::args().skip(1).zip(1..) {
-        let (address, is_client) = (Ipv4Addr::new(10, 0, 0, host), command.contains(' '));
+        let address = Ipv4Addr::new(10, 0, 0, host);
+        let is_client = command.contains(' ');
         let service = move || {
             let command = command.clone();
             async { Ok(services::run(command).await) }

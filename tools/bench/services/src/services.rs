@@ -59,7 +59,8 @@ async fn connect(host: &str) -> TcpStream {
 }
 
 async fn ping(host: &str, count: u32, pause: Duration) {
-    let (mut stream, mut bytes) = (connect(host).await, [0; 1024]);
+    let mut stream = connect(host).await;
+    let mut bytes = [0; 1024];
     for _ in 0..count {
         stream.write_all(&[1; 64]).await.unwrap();
         let mut left = 64;

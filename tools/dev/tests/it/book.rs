@@ -137,12 +137,14 @@ fn check_commands(directory: &Path, is_selected: fn(&str) -> bool) {
 #[test]
 #[ignore = "needs Go: .ci/run tutorials"]
 fn tutorial_blocks_of_the_course_are_real() {
-    let (example, copy) = (root().join("systems/apps/go-raft"), tempfile::tempdir().unwrap());
+    let example = root().join("systems/apps/go-raft");
+    let copy = tempfile::tempdir().unwrap();
     for file in [files(&example, "go"), vec![example.join("go.mod")]].concat() {
         fs::copy(&file, copy.path().join(file.file_name().unwrap())).unwrap();
     }
     let text = fs::read_to_string(root().join(COURSE)).unwrap();
-    let (mut shell, mut commands) = (Shell::in_a_clone(copy.path()), 0);
+    let mut shell = Shell::in_a_clone(copy.path());
+    let mut commands = 0;
     for block in blocks(&text) {
         match block {
             ("console", body) => commands += shell.check_block(body),
@@ -236,7 +238,8 @@ fn file_name(body: &str) -> &str {
 /// Returns the number of commands.
 fn check_page(text: &str) -> usize {
     let directory = scratch();
-    let (mut shell, mut commands) = (Shell::in_a_clone(directory.path()), 0);
+    let mut shell = Shell::in_a_clone(directory.path());
+    let mut commands = 0;
     for block in blocks(text) {
         match block {
             (kind, _) if kind.ends_with(INSTALLED) => {}
@@ -444,7 +447,9 @@ fn the_readme_has_at_most_150_lines() {
 /// The book is also read apart from the repository, so its links must stay inside it.
 #[test]
 fn relative_links_resolve() {
-    let (book, mut links, mut broken) = (root().join(BOOK), 0, Vec::new());
+    let book = root().join(BOOK);
+    let mut links = 0;
+    let mut broken = Vec::new();
     for page in files(root(), "md") {
         let text = fs::read_to_string(&page).unwrap();
         let inline = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());

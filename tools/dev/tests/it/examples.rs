@@ -300,7 +300,9 @@ fn run(directory: &Path, args: &[String], shown: &str) -> Vec<u8> {
 
 /// The words of a command as a shell reads them, up to a pipe or a comment; and the file that its output goes to.
 fn words(command: &str) -> (Vec<String>, Option<String>) {
-    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None::<char>);
+    let mut words = Vec::new();
+    let mut word = None::<String>;
+    let mut quote = None::<char>;
     for c in command.chars().chain([' ']) {
         match (quote, c) {
             (Some(open), c) if c == open => quote = None,

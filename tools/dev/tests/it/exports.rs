@@ -47,7 +47,8 @@ fn dst(line: &str, stdin: impl Into<Stdio>) -> Value {
 /// The judgement of the history of a run: that of its EDN on standard input, and of its JSON lines.
 fn read_back(run: &str) -> Value {
     let directory = tempfile::tempdir().unwrap();
-    let (lines, edn) = (directory.path().join("run.jsonl"), directory.path().join("run.edn"));
+    let lines = directory.path().join("run.jsonl");
+    let edn = directory.path().join("run.edn");
     dst(&format!("export {run} --history {}", lines.display()), Stdio::null());
     dst(&format!("export {} --history {}", lines.display(), edn.display()), Stdio::null());
     let judged = dst("check-history - --json", File::open(edn).unwrap());

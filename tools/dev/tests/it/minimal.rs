@@ -157,10 +157,12 @@ fault = [
 
 #[test]
 fn a_failure_that_depends_on_exact_timing_shrinks() {
-    let (directory, name) = (tempfile::tempdir().unwrap(), "wal.ignore-sync-error");
+    let directory = tempfile::tempdir().unwrap();
+    let name = "wal.ignore-sync-error";
     let file = directory.path().join("narrow.toml");
     fs::write(&file, NARROW_WINDOW).unwrap();
-    let (system, scenario) = (journal::system(), Scenario::load(&file).unwrap());
+    let system = journal::system();
+    let scenario = Scenario::load(&file).unwrap();
     let fails = |seed: &u64| {
         let options = RunOptions::default().planted([name]);
         let failure = seedbed::run(&*system, &scenario, *seed, options).unwrap().failure;
@@ -195,18 +197,23 @@ fn table() {
         "\n| bug | scenario | seed | faults | nodes | clients | operations | virtual s | replays | CPU s | 1-minimal |"
     );
     println!("{}|", "|---".repeat(11));
-    let (mut cpu, mut small, mut problems) = (Vec::new(), 0, Vec::new());
+    let mut cpu = Vec::new();
+    let mut small = 0;
+    let mut problems = Vec::new();
     for bug in bugs() {
         let Bug { name, scenario, seed } = &bug;
         let Ok(shrunk) = shrink(&bug, "1").map_err(|error| problems.push(format!("{name}: {error}"))) else { continue };
         let file = format!("{}-{name}.toml", shrunk["system"].as_str().unwrap());
         fs::write(directory.join(file), shrunk["scenario"].as_str().unwrap()).unwrap();
-        let (before, after, replays) = (&shrunk["before"], &shrunk["after"], &shrunk["candidates"]);
+        let before = &shrunk["before"];
+        let after = &shrunk["after"];
+        let replays = &shrunk["candidates"];
         let sizes = ["faults", "nodes", "clients", "operations"]
             .map(|key| format!("{} → {}", before[key], after[key]))
             .join(" | ");
         let [from, to] = [before, after].map(|size| size["virtual_ns"].as_f64().unwrap() / 1e9);
-        let (seconds, needless) = (shrunk["cpu_seconds"].as_f64().unwrap(), removable(&shrunk));
+        let seconds = shrunk["cpu_seconds"].as_f64().unwrap();
+        let needless = removable(&shrunk);
         let is_minimal = needless.is_empty();
         println!(
             "| {name} | {scenario} | {seed} | {sizes} | {from:.2} → {to:.2} | {replays} | {seconds:.1} | {is_minimal} |"

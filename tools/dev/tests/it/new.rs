@@ -22,7 +22,8 @@ fn dst(directory: &Path, line: &str) -> Output {
 fn ended(directory: &Path, line: &str, code: i32) -> String {
     let output = dst(directory, line);
     let text = |bytes| String::from_utf8(bytes).unwrap();
-    let (out, err) = (text(output.stdout), text(output.stderr));
+    let out = text(output.stdout);
+    let err = text(output.stderr);
     assert_eq!(output.status.code(), Some(code), "{line}\n{out}\n{err}");
     out + &err
 }
@@ -295,7 +296,8 @@ fn a_new_system_has_the_harness_from_a_directory_or_from_git() {
 fn an_installed_dst_uses_the_source_of_its_archive() {
     let prefix = tempfile::tempdir().unwrap();
     let prefix = prefix.path().canonicalize().unwrap();
-    let (bin, source) = (prefix.join("bin"), prefix.join("share/seedbed/source/sim/seedbed"));
+    let bin = prefix.join("bin");
+    let source = prefix.join("share/seedbed/source/sim/seedbed");
     [&bin, &source].iter().for_each(|directory| fs::create_dir_all(directory).unwrap());
     fs::copy(crate::root().join("sim/seedbed/Cargo.toml"), source.join("Cargo.toml")).unwrap();
     // Another process copies the file, because a test that forks meanwhile would inherit a descriptor that writes it.

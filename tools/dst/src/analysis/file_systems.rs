@@ -290,7 +290,8 @@ pub(crate) enum Loss {
 /// If a run cannot be made.
 pub(crate) fn of(report: &Report, task: &Task<'_>, batch: &Batch) -> Result<Option<Loss>> {
     let (Some(suspect), Some(failure)) = (Suspect::of(0, report), &report.failure) else { return Ok(None) };
-    let (identity, tasks) = (&failure.identity, std::slice::from_ref(task));
+    let identity = &failure.identity;
+    let tasks = std::slice::from_ref(task);
     let inquiry = Inquiry { identity, suspects: &[suspect], others: Vec::new(), tasks, budget: RUN_BUDGET };
     Ok(match inquiry.fails_without_loss(batch)? {
         Some(true) => Some(Loss::Irrelevant),

@@ -90,7 +90,8 @@ fn add(all: &mut Vec<Setting>, prefix: &str, table: &Value, defaults: Option<&Va
         let doc = doc.split("\n\n").next().unwrap_or_default().replace('\n', " ");
         let bound =
             |of_number, of_duration| value.get(of_number).or(value.get(of_duration)).cloned().unwrap_or_default();
-        let (min, max) = (bound("minimum", "minDuration"), bound("maximum", "maxDuration"));
+        let min = bound("minimum", "minDuration");
+        let max = bound("maximum", "maxDuration");
         let default = default.cloned().unwrap_or_default();
         all.push(Setting { name, kind: kind(value), default, min, max, swarm: declared_draw(value), doc });
     }

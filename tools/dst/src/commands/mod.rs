@@ -118,7 +118,8 @@ fn parse(args: &[OsString]) -> Result<Cli, clap::Error> {
     for (title, names) in GROUPS {
         template += &format!("\n{header}{title}:{header:#}\n");
         for command in names.iter().filter_map(|name| cli.find_subcommand(name)) {
-            let (name, about) = (command.get_name(), command.get_about().expect("a command has help"));
+            let name = command.get_name();
+            let about = command.get_about().expect("a command has help");
             template += &format!("  {literal}{name:<13}{literal:#}  {about}\n");
         }
     }

@@ -29,7 +29,8 @@ pub(super) struct Window {
 impl Window {
     /// Keeps the last `size` records, or all.
     pub(super) fn new(size: Option<usize>, keeps_messages: bool) -> Window {
-        let (size, messages) = (size.unwrap_or(usize::MAX), keeps_messages.then(Numbered::new));
+        let size = size.unwrap_or(usize::MAX);
+        let messages = keeps_messages.then(Numbered::new);
         Window { size, count: 0, last: Numbered::new(), faults: Numbered::new(), reports: Numbered::new(), messages }
     }
 

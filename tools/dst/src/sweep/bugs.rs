@@ -318,7 +318,8 @@ mod tests {
 
     #[test]
     fn a_hang_that_is_withdrawn_leaves_those_of_other_seeds() {
-        let (mut bugs, key) = (Bugs::default(), <(String, String)>::default());
+        let mut bugs = Bugs::default();
+        let key = <(String, String)>::default();
         for seed in [2, 0, 1] {
             let best = json!({
                 "scenario": 0, "seed": seed, "events": 0, "digest": "", "kind": HANG, "signature": "", "at_ns": 0,

@@ -35,7 +35,8 @@ pub(crate) fn confirm(tally: &mut Tally<'_>, runners: &Runners<'_>, stop: &Stop,
     while let Some((key, bug)) = (tally.totals.bugs.by_identity.iter())
         .find(|(key, bug)| repeated.insert((key.1.clone(), bug.best.scenario, bug.best.seed)))
     {
-        let (key, run) = (key.clone(), Run { scenario: bug.best.scenario, seed: bug.best.seed });
+        let key = key.clone();
+        let run = Run { scenario: bug.best.scenario, seed: bug.best.seed };
         match repeat(&key.1, &bug.best, run, runners, stop) {
             None => {}
             Some(Repetition::Same(again)) => tally.save(&key, &again, observer),

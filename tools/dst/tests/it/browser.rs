@@ -48,7 +48,8 @@ impl Browser {
         );
         let mut process =
             Command::new("sh").args(["-c", &line]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let (to, out) = (process.stdin.take().unwrap(), process.stdout.take().unwrap());
+        let to = process.stdin.take().unwrap();
+        let out = process.stdout.take().unwrap();
         let (sender, from) = channel();
         std::thread::spawn(move || {
             for message in BufReader::new(out).split(0).map_while(Result::ok) {
@@ -57,7 +58,8 @@ impl Browser {
                 }
             }
         });
-        let (session, errors) = (None, Vec::new());
+        let session = None;
+        let errors = Vec::new();
         let mut browser = Browser { process, to, from, session, asked: 0, errors, _profile: profile };
         let target = browser.ask("Target.createTarget", json!({ "url": "about:blank" }))["targetId"].clone();
         let attached = browser.ask("Target.attachToTarget", json!({ "targetId": target, "flatten": true }));

@@ -49,7 +49,8 @@ fn paths(module: &str, text: &str) -> Vec<Vec<String>> {
         found.extend(names.map(|name| format!("{prefix}::{}", name.trim())));
     }
     let resolve = |path: &String| {
-        let (mut base, mut rest) = (["crate"].into_iter().chain(module.split("::")).collect::<Vec<_>>(), path.as_str());
+        let mut base = ["crate"].into_iter().chain(module.split("::")).collect::<Vec<_>>();
+        let mut rest = path.as_str();
         while let Some(after) = rest.strip_prefix("super::") {
             base.pop();
             rest = after;

@@ -79,7 +79,8 @@ impl Cache {
         let link = self.0.join(format!("fetched-{}", sha256(key)));
         if !fs::read_link(&link).is_ok_and(|config| is_intact(&config)) {
             let scratch = self.scratch()?;
-            let (saved, new) = (scratch.path().join("image"), scratch.path().join("link"));
+            let saved = scratch.path().join("image");
+            let new = scratch.path().join("link");
             save(&saved.to_string_lossy())?;
             symlink(self.unpack(&Store::open(&saved)?, None)?, &new)?;
             fs::rename(new, &link)?;

@@ -112,7 +112,10 @@ impl Tree<'_> {
                 return Err(Error::other(format!("expected a directory at {parent:?}")));
             }
         }
-        let (uid, gid, mode, modified) = (header.uid()?, header.gid()?, header.mode()? & 0o7777, header.mtime()?);
+        let uid = header.uid()?;
+        let gid = header.gid()?;
+        let mode = header.mode()? & 0o7777;
+        let modified = header.mtime()?;
         self.entries.insert(path, Entry { kind, uid, gid, mode, modified });
         Ok(())
     }

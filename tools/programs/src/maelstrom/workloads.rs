@@ -96,7 +96,8 @@ pub(super) async fn finish(cx: Client<Params>, _: NoArgs) {
         return;
     }
     let params = cx.params.clone();
-    let (ended, succeeded) = (params.shared.borrow().ended, params.shared.borrow().succeeded);
+    let ended = params.shared.borrow().ended;
+    let succeeded = params.shared.borrow().succeeded;
     if let Some(least) = params.availability.filter(|least| (succeeded as f64 / ended as f64) < *least) {
         report_violation(
             "availability",

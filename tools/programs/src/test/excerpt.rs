@@ -53,7 +53,8 @@ mod tests {
 
     #[test]
     fn neither_a_long_log_nor_many_stacks_displace_a_message() {
-        let (mut excerpt, mut parts) = (Excerpt::default(), OutputParts::default());
+        let mut excerpt = Excerpt::default();
+        let mut parts = OutputParts::default();
         let panic = ["panic: why", "goroutine 7 [running]:"];
         let lines = [&["first"][..], &["log"; 1000], &panic, &["frame"; 1000]].concat();
         lines.into_iter().for_each(|line| excerpt.push(line, parts.of(line)));

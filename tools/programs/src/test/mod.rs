@@ -206,7 +206,8 @@ seedbed::node_local! {
 impl Started {
     fn new(params: &Params) -> Started {
         let seen = Rc::new(RefCell::new((params.runner.judge(&params.tests), Transcript::new(params.runner))));
-        let (by_output, by_failures) = (seen.clone(), seen.clone());
+        let by_output = seen.clone();
+        let by_failures = seen.clone();
         let mut child = program(params).spawn();
         child.close_stdin();
         child.watch(move |line, _| {

@@ -225,7 +225,8 @@ fn a_bank_has_known_accounts() {
 #[test]
 fn versions_watches_and_dumps_are_checked_beside_the_model() {
     let writes = "9 watch {:revision 1}; 0 write 1 -> 1 :revision 5; 0 write 2 -> 2 :revision 6";
-    let (first, second) = ("{:value 1, :revision 5}", "{:value 2, :revision 6}");
+    let first = "{:value 1, :revision 5}";
+    let second = "{:value 2, :revision 6}";
     let poll = |changes: &str| format!("9 poll nil -> [{changes}] :final? true");
     decides(Model::Register, writes, "0 read nil -> 2 :revision 6", "0 read nil -> 2 :revision 5");
     decides(Model::Register, writes, &poll(&format!("{first} {second}")), &poll(second));

@@ -89,7 +89,8 @@ fn lossy<O: Clone, R>(
     for client in 0..clients {
         let mut now = random.below(50);
         for _ in 0..each {
-            let (until, lost) = (now + 1 + random.below(100), random.below(100) < loss);
+            let until = now + 1 + random.below(100);
+            let lost = random.below(100) < loss;
             let effect = match lost {
                 true if random.below(2) == 0 => None,
                 true => Some(now + random.below(400)),

@@ -88,7 +88,8 @@ fn explains<M: Object>(operations: &[Visible<M>], order: &[usize]) -> bool {
 
 /// Compares the two on random histories, both of whose verdicts must be frequent.
 fn agree_on<M: Object>(histories: BoxedStrategy<History<M>>) {
-    let (mut runner, legal) = (runner(), std::cell::Cell::new(0));
+    let mut runner = runner();
+    let legal = std::cell::Cell::new(0);
     runner
         .run(&histories, |history| {
             let verdict = check::<M>(&history, 1_000_000);

@@ -203,12 +203,14 @@ impl Model for Whole {
 #[test]
 fn backjumping_changes_no_verdict() {
     let mut verdicts = [0; 2];
-    let (mut runner, counted) = (runner(), std::cell::RefCell::new(&mut verdicts));
+    let mut runner = runner();
+    let counted = std::cell::RefCell::new(&mut verdicts);
     runner
         .run(&planned(store(), 8..=20), |plan| {
             let (history, _) = simulate(&plan, real_store());
             let is_legal = |verdict| matches!(verdict, Linearizability::Linearizable { .. });
-            let (together, apart) = (check::<Whole>(&history, 5_000_000), check::<Store>(&history, 5_000_000));
+            let together = check::<Whole>(&history, 5_000_000);
+            let apart = check::<Store>(&history, 5_000_000);
             prop_assert!(!matches!(together, Linearizability::Exhausted { .. }), "exhausted");
             let is_legal = (is_legal(together), is_legal(apart));
             prop_assert_eq!(is_legal.0, is_legal.1);
@@ -288,7 +290,8 @@ fn queue_verdicts_are_those_of_brute_force() {
 
 #[test]
 fn counter_verdicts_are_those_of_brute_force() {
-    let (by, value) = (|| -1..3i64, || -1..4i64);
+    let by = || -1..3i64;
+    let value = || -1..4i64;
     let what = prop_oneof![
         2 => value().prop_map(|value| (CounterOp::Read, CounterRet::Value(value))),
         2 => by().prop_map(|by| (CounterOp::Add { by }, CounterRet::Done)),
@@ -322,7 +325,8 @@ fn lock_verdicts_are_those_of_brute_force() {
 fn verdicts_on_many_locks_are_those_of_brute_force() {
     let key = prop_oneof![2 => Just("x"), 1 => Just("y")].prop_map(str::to_owned);
     agree::<Keyed<Lock>, _>((key, lock()).prop_map(|(key, (op, ret))| (KeyedOp { key, op }, ret)), || {
-        let (mut x, mut y) = (real_lock(), real_lock());
+        let mut x = real_lock();
+        let mut y = real_lock();
         move |at| if at.key == "x" { x(&at.op) } else { y(&at.op) }
     });
 }

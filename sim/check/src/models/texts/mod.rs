@@ -245,7 +245,8 @@ impl Object for Texts<'_> {
     }
 
     fn have_equal_effects(&self, one: usize, other: usize) -> bool {
-        let (one, other) = (&self.steps[one], &self.steps[other]);
+        let one = &self.steps[one];
+        let other = &self.steps[other];
         one.0 == other.0
             && match (&one.1, &other.1) {
                 (Step::Cas { expected, new, .. }, Step::Cas { expected: other, new: other_new, .. }) => {
@@ -296,7 +297,8 @@ impl Object for Texts<'_> {
         mut others: impl Iterator<Item = usize> + Clone,
     ) -> bool {
         let key = self.key(placed);
-        let (before, after) = (before[key], after[key]);
+        let before = before[key];
+        let after = after[key];
         let leads = |from: Value, to: Value| from == to || from.may_grow_to(to);
         others.any(|other| match self.steps[other].1 {
             Step::Get(_) | Step::Scan(_) => self.observed(other, key).is_some_and(|value| leads(after, value)),

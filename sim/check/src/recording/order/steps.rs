@@ -60,7 +60,8 @@ pub(super) fn of<'r>(changes: &Changes<'r>) -> Vec<Step<'r>> {
 
     let mut steps = Vec::new();
     for access in &changes.accesses {
-        let (request, key) = (access.request, access.request.key.as_str());
+        let request = access.request;
+        let key = access.request.key.as_str();
         let (effect, finds, elements) = match (request.function, request.written().map(|value| hash(key, value))) {
             (Function::Read, _) if changes.is_set() => {
                 let elements: BTreeSet<&Value> = changes.shown(request).iter().collect();

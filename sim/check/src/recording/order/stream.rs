@@ -60,7 +60,8 @@ impl<'r> Stream<'r> {
 
     /// Calls `reach` with each cursor that the stream can have after a change, if it had `cursor` before.
     pub(super) fn advance(&self, cursor: usize, change: &Change<'r, '_>, reach: &mut dyn FnMut(usize)) {
-        let (key, value) = (change.step.request.key.as_str(), change.step.request.written());
+        let key = change.step.request.key.as_str();
+        let value = change.step.request.written();
         let is_covered = !change.step.is_read() && self.covers(key);
         let is_owed = is_covered && change.is_change && self.owes(change);
         let Some(next) = self.get(cursor) else {

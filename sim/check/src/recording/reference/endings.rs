@@ -48,8 +48,8 @@ impl Subject for Replicas {
             dumps: dumps.iter().map(|it| (String::new(), it.clone())).collect(),
         };
         // Neither an earlier round nor a later comparison changes the verdict.
-        let (different, equal) =
-            ([Ok(Some(vec![])), Ok(Some(vec![String::new()]))], [Ok(Some(vec![])), Ok(Some(vec![]))]);
+        let different = [Ok(Some(vec![])), Ok(Some(vec![String::new()]))];
+        let equal = [Ok(Some(vec![])), Ok(Some(vec![]))];
         recording.comparisons = vec![vec![round(&different), round(dumps)], vec![round(&equal)]];
         let verdict = verdict(&[replicas::check(&recording)]);
         let is_incomplete = dumps.iter().any(Result::is_err) && dumps.iter().filter(|it| **it != Ok(None)).count() > 1;
@@ -79,7 +79,8 @@ fn exchanges() -> impl Strategy<Value = Vec<Exchange>> {
 
 /// The recording of requests that follow each other, ten nanoseconds apart.
 fn sequential(exchanges: &[Exchange]) -> Recording {
-    let (mut recording, mut fault_free_since) = (Recording::new(Model::Register.into()), Some(0));
+    let mut recording = Recording::new(Model::Register.into());
+    let mut fault_free_since = Some(0);
     for (ns, (server, is_write, key, result, has_fault)) in (10..).step_by(10).zip(exchanges) {
         fault_free_since = if *has_fault { Some(ns - 1) } else { fault_free_since };
         let function = if *is_write { Function::Write } else { Function::Read };

@@ -69,7 +69,8 @@ fn extend(
         return true;
     }
     (0..rest.len()).any(|next| {
-        let (op, rest) = (rest[next], [&rest[..next], &rest[next + 1..]].concat());
+        let op = rest[next];
+        let rest = [&rest[..next], &rest[next + 1..]].concat();
         let mut choices = BTreeSet::from([op.result.unwrap_or_default()]);
         if let Some(value) = op.written() {
             choices = [numbers.get(&(op.key, value)).copied().unwrap_or_default()].into();

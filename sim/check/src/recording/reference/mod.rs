@@ -172,7 +172,8 @@ impl Subject for Case {
     }
 
     fn is_well_formed(&self, history: &[Event]) -> bool {
-        let (mut values, mut times) = (BTreeSet::new(), BTreeSet::new());
+        let mut values = BTreeSet::new();
+        let mut times = BTreeSet::new();
         let is_single = |op: &Op| self.0 != Model::Register || op.values.len() <= 1;
         let is_sound = |event: &Event| match event {
             Event::Op(op) => {

@@ -7,7 +7,8 @@ pub(super) const ALL: &[Mutation<Event>] = &[
     ("repeat an operation", |events, draws| {
         let mut op = op(events, draws, |op| op.written().is_none())?.clone();
         let shift = 500 + 1000 * draws.below(3) as u64;
-        (op.invoked, op.ended) = (op.invoked + shift, op.ended + shift);
+        op.invoked += shift;
+        op.ended += shift;
         events.push(Event::Op(op));
         Some(())
     }),

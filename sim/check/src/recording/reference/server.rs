@@ -12,13 +12,15 @@ pub(super) fn history(Case(model, is_linearizable): &Case, draws: &mut Draws) ->
     let scale = Scale::ALL[draws.below(2)];
     let mut mask = || {
         let mut has = |it| (*is_linearizable || it == scale) && draws.below(2) == 0;
-        let (version, revision) = (has(Scale::Version), has(Scale::Revision));
+        let version = has(Scale::Version);
+        let revision = has(Scale::Revision);
         move |it: Numbers| Numbers {
             version: it.version.filter(|_| version),
             revision: it.revision.filter(|_| revision),
         }
     };
-    let (in_reply, in_notification) = (mask(), mask());
+    let in_reply = mask();
+    let in_notification = mask();
     let (mut events, log) = operations(*model, in_reply, draws);
     events.extend(watches(&log, events.len(), in_notification, draws));
     events
@@ -40,8 +42,11 @@ fn operations(model: Model, in_reply: impl Fn(Numbers) -> Numbers, draws: &mut D
         _ => &[Function::Read, Function::Add, Function::Add],
     };
 
-    let (mut events, mut log) = (Vec::new(), Vec::new());
-    let (mut contents, mut versions, mut revision) = ([Vec::new(), Vec::new()], [1, 1], 1);
+    let mut events = Vec::new();
+    let mut log = Vec::new();
+    let mut contents = [Vec::new(), Vec::new()];
+    let mut versions = [1, 1];
+    let mut revision = 1;
     let count = 3 + draws.below(4) as u64;
     for nth in 0..count {
         let function = functions[draws.below(functions.len())];

@@ -66,7 +66,8 @@ impl Run<'_> {
             let committed = &(if is_from_snapshot { &open.snapshot } else { &self.state })[&key];
             committed.iter().chain(own.map(|(_, value)| value)).copied().collect::<Vec<_>>()
         };
-        let (key, value) = (self.draws.below(self.shape.keys as usize) as Key, self.last_value + 1);
+        let key = self.draws.below(self.shape.keys as usize) as Key;
+        let value = self.last_value + 1;
         let access = match (self.draws.below(4), self.shape.has_registers) {
             (0 | 1, true) => Access::Write { key, value },
             (0 | 1, false) => Access::Append { key, value },
@@ -97,7 +98,9 @@ pub(super) fn record(store: Store, shape: Shape, draws: &mut Draws) -> Vec<Trans
     let state = (0..shape.keys).map(|key| (key, Vec::new())).collect();
     let mut run = Run { store, shape, draws, state, last_value: 0 };
     let mut processes: Vec<Option<Open>> = (0..shape.processes).map(|_| None).collect();
-    let (mut history, mut begun, mut now) = (Vec::new(), 0, 0);
+    let mut history = Vec::new();
+    let mut begun = 0;
+    let mut now = 0;
     while history.len() < shape.transactions {
         now += 10;
         let process = run.draws.below(shape.processes);
@@ -127,7 +130,8 @@ pub(super) fn record(store: Store, shape: Shape, draws: &mut Draws) -> Vec<Trans
         true => Access::Read { key, found: Some(list.last().copied()) },
         false => Access::List { key, found: Some(list) },
     };
-    let (accesses, status) = (run.state.into_iter().map(read).collect(), Status::Committed { at: now + 20 });
+    let accesses = run.state.into_iter().map(read).collect();
+    let status = Status::Committed { at: now + 20 };
     history.extend((run.draws.below(2) == 0).then_some(Transaction {
         process: 0,
         invoked: now + 10,
@@ -170,7 +174,8 @@ fn damage_read(access: &mut Access, writes: &[(Key, Value)], draws: &mut Draws) 
         if values.is_empty() || draws.below(30) == 0 {
             values = vec![999];
         }
-        let (value, at) = (values[draws.below(values.len())], draws.below(list.len() + 1));
+        let value = values[draws.below(values.len())];
+        let at = draws.below(list.len() + 1);
         match draws.below(6) {
             0 => list.truncate(at),
             1 if at < list.len() => drop(list.remove(at)),
@@ -187,7 +192,8 @@ fn damage_read(access: &mut Access, writes: &[(Key, Value)], draws: &mut Draws) 
             *found = list.last().copied();
         }
         Access::Scan { to, found: Some(found), .. } => {
-            let (mut lists, key): (Lists, _) = (found.drain(..).collect(), draws.below(*to as usize) as Key);
+            let mut lists: Lists = found.drain(..).collect();
+            let key = draws.below(*to as usize) as Key;
             change(key, lists.entry(key).or_default(), draws);
             found.extend(lists.into_iter().filter(|(_, list)| !list.is_empty()));
         }

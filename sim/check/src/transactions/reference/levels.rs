@@ -234,7 +234,8 @@ impl Adya<'_> {
     }
 
     fn has_no_cycle(&self, orders: &Lists) -> bool {
-        let (n, isolation) = (self.history.len(), self.level.isolation);
+        let n = self.history.len();
+        let isolation = self.level.isolation;
         let writers = |key, values: &[Value]| values.iter().filter_map(|value| self.writer(key, *value)).collect();
         let mut depends = vec![vec![false; n]; n];
         for (key, order) in orders {
@@ -243,7 +244,8 @@ impl Adya<'_> {
         }
         let mut observed = BTreeSet::new();
         for read in self.reads.iter().filter(|_| isolation >= Isolation::ReadCommitted) {
-            let (reader, order) = (read.reader, &orders[&read.key]);
+            let reader = read.reader;
+            let order = &orders[&read.key];
             let seen = order.iter().position(|value| Some(value) == read.found.last()).map_or(0, |at| at + 1);
             let is_protected = !(read.is_missing && isolation == Isolation::RepeatableRead);
             for missed in writers(read.key, &order[seen..]).into_iter().filter(|by| *by != reader && is_protected) {

@@ -79,7 +79,8 @@ fn long_histories_of_registers_are_decided() {
     for (store, isolation) in
         [(Store::Atomic, Isolation::Serializable), (Store::FirstCommitter, Isolation::SnapshotIsolation)]
     {
-        let (level, mut history) = (isolation.with(Order::RealTime), histories::record(store, shape, &mut Draws(0)));
+        let level = isolation.with(Order::RealTime);
+        let mut history = histories::record(store, shape, &mut Draws(0));
         assert!(check(&history, crate::BUDGET).holds(level), "{level}");
         let undecided = check(&history, 0);
         assert!(!undecided.holds(level) && undecided.worst(level).is_none());

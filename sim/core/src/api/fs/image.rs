@@ -108,7 +108,8 @@ pub fn crash_image(node: NodeId, loss: Loss) -> CrashImage {
 /// ```
 pub fn crash_images(node: NodeId, limit: usize) -> Option<Vec<CrashImage>> {
     world::with(|world| {
-        let (disk, mut seen) = (&*world.disk_of(node), BTreeSet::new());
+        let disk = &*world.disk_of(node);
+        let mut seen = BTreeSet::new();
         // Exponentially many outcomes may be equal, such as those of the files in a directory that is lost.
         let crash_states = disk.crash_states();
         let mut all = crash_states.all();

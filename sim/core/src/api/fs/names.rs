@@ -79,7 +79,8 @@ pub async fn symlink(target: &str, at: &Dentry) -> io::Result<()> {
 pub async fn rename(from: &Dentry, to: &Dentry, how: Rename) -> io::Result<()> {
     let is_mutated = |world: &World| how == Rename::Replace && world.mutations.is_on(Mutation::RenameInTwoSteps);
     let emptied = on_disk(|world| if is_mutated(world) { remove_target(world, from, to) } else { Ok(None) }).await?;
-    let (op, to) = (if how == Rename::Exchange { "exchange" } else { "rename" }, emptied.as_ref().unwrap_or(to));
+    let op = if how == Rename::Exchange { "exchange" } else { "rename" };
+    let to = emptied.as_ref().unwrap_or(to);
     change(op, &from.path, &to.path, |disk| disk.rename(from, to, how)).await
 }
 

@@ -109,7 +109,8 @@ impl OpenOptions {
     #[doc(hidden)]
     pub async fn open_at(self, at: &Dentry, mode: u32) -> io::Result<File> {
         let open = |world: &mut World| {
-            let (disk, creates) = (world.disk(), self.create || self.create_new);
+            let disk = world.disk();
+            let creates = self.create || self.create_new;
             disk.check_readable()?;
             if creates && at.is_name() && at.has_slash() {
                 return Err(os_error(libc::EISDIR));

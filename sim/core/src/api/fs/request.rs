@@ -90,7 +90,8 @@ impl InProgress {
     /// Begins an operation on the disk of the running node.
     #[inline]
     fn begin(world: &mut World, operation: Operation, path: &str, inode: Option<u64>) -> InProgress {
-        let (node, now) = (world.kernel.here(), world.kernel.now);
+        let node = world.kernel.here();
+        let now = world.kernel.now;
         let limited = world.disk_of(node).limited_faults(path, inode);
         let timing = world.disk_of(node).device.begin(now, operation, &limited);
         world.effects.disk_queued += u64::from(timing.start > now);
@@ -124,7 +125,8 @@ impl<'a> Request<'a> {
         if op.is_listed
             && let Some(waiting) = device.waiting.get(&op.timing.number)
         {
-            (op.timing.start, op.timing.transfer) = (waiting.start, waiting.transfer);
+            op.timing.start = waiting.start;
+            op.timing.transfer = waiting.transfer;
         }
         let due = op.timing.passed().saturating_add(op.timing.latency);
         let stalled = device.stalls > 0;

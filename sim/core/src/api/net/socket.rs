@@ -59,9 +59,11 @@ pub struct Socket {
 impl Socket {
     /// A socket of the running node.
     pub fn new(family: Family, protocol: Protocol) -> Socket {
-        let (waiters, options) = (Rc::<WaitQueue>::default(), Options::new(family));
+        let waiters = Rc::<WaitQueue>::default();
+        let options = Options::new(family);
         world::with(|world| {
-            let (node, current) = (world.kernel.here(), world.kernel.current);
+            let node = world.kernel.here();
+            let current = world.kernel.current;
             let id = match protocol {
                 _ if !current.alive => Id::NONE,
                 Protocol::Tcp => world.tcp(node, |stack, _| stack.create(waiters.clone(), options)).cast(),

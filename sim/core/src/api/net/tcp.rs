@@ -114,8 +114,8 @@ impl TcpStream {
     /// Returns `ConnectionRefused` if the other node is powered on but nothing is listening, `TimedOut` if it does not
     /// respond for 131 s, and `NetworkUnreachable` if `to` is not a node of the cluster.
     pub async fn connect(to: Addr) -> io::Result<TcpStream> {
-        let (socket, to) =
-            (Socket::new(Family::Ipv4, Protocol::Tcp), SocketAddr::new(to.node.host().ip().into(), to.port));
+        let socket = Socket::new(Family::Ipv4, Protocol::Tcp);
+        let to = SocketAddr::new(to.node.host().ip().into(), to.port);
         poll_fn(|cx| or_wait(&socket, OUT, cx, socket.connect(to))).await?;
         Ok(TcpStream(socket))
     }

@@ -340,7 +340,8 @@ mod tests {
 
     /// The chunks of a value, each of at least `min_len` bytes.
     fn chunks<T: Serialize>(value: &T, min_len: usize) -> Vec<Vec<u8>> {
-        let (mut chunks, mut all) = (Chunks { min_len, ..Chunks::of(value) }, Vec::new());
+        let mut chunks = Chunks { min_len, ..Chunks::of(value) };
+        let mut all = Vec::new();
         while let Some(chunk) = chunks.next_chunk().unwrap() {
             all.push(chunk);
         }

@@ -36,7 +36,8 @@ fn search<E, K: Borrow<Q>, Q: Ord + ?Sized>(
     key_of: impl Fn(&E) -> &K,
     key: &Q,
 ) -> Result<usize, usize> {
-    let (mut low, mut high) = (0, elements.len());
+    let mut low = 0;
+    let mut high = elements.len();
     // Indexes of logs and sequence numbers are mostly at the end.
     let mut middle = high.wrapping_sub(1);
     while low < high {

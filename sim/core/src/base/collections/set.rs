@@ -105,7 +105,8 @@ impl<T: Ord> Set<T> {
     }
 
     pub fn union<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a T> + Clone {
-        let (mut ours, mut theirs) = (self.iter().peekable(), other.iter().peekable());
+        let mut ours = self.iter().peekable();
+        let mut theirs = other.iter().peekable();
         std::iter::from_fn(move || {
             let least = *ours.peek().into_iter().chain(theirs.peek()).min()?;
             ours.next_if_eq(&least);

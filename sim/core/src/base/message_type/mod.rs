@@ -55,7 +55,8 @@ impl MessageType {
             if let Some(&known) = by_name.get(name) {
                 return known;
             }
-            let (new, name) = (MessageType(names.len() as u32), Rc::<str>::from(name));
+            let new = MessageType(names.len() as u32);
+            let name = Rc::<str>::from(name);
             names.push(name.clone());
             by_name.insert(name, new);
             new

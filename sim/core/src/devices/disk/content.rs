@@ -193,7 +193,8 @@ impl Content {
     /// Whether there is no space for the holes around a clean page. The first store to a folio of the page cache
     /// reserves blocks for all of its pages. Read-ahead decides how large a folio is, so this assumes the largest.
     fn cannot_fill_folio(&self, offset: u64) -> bool {
-        let (free, start) = (self.extents.space.free(), offset / MAX_FOLIO * MAX_FOLIO);
+        let free = self.extents.space.free();
+        let start = offset / MAX_FOLIO * MAX_FOLIO;
         let sectors_at = |offset: u64| sector::of_pages(offset..offset + 1);
         if free >= sector::count(MAX_FOLIO) || self.shadows.range(sectors_at(offset)).any(|(_, shadow)| shadow.dirty) {
             return false;
@@ -208,7 +209,8 @@ impl Content {
         if self.damage.is_empty() {
             return Ok(end);
         }
-        let (first, last) = (offset / SECTOR as u64, (end - 1) / SECTOR as u64);
+        let first = offset / SECTOR as u64;
+        let last = (end - 1) / SECTOR as u64;
         let starts_inside = offset > sector::start(first) && sector::start(first) < old;
         let ends_inside = end < sector::start(last + 1).min(old);
         if starts_inside && self.is_bad(first, first + 1) {
@@ -224,7 +226,8 @@ impl Content {
     /// Where a write ends for lack of space.
     #[inline]
     fn end_of_space(&self, offset: u64, end: u64, draw: Draw) -> io::Result<u64> {
-        let (space, sectors) = (&self.extents.space, sector::of(offset..end));
+        let space = &self.extents.space;
+        let sectors = sector::of(offset..end);
         if space.free() >= sectors.end - sectors.start {
             return Ok(end);
         }
@@ -242,7 +245,8 @@ impl Content {
     #[cold]
     fn dirty_dropped(&mut self, sectors: Range<u64>, stamp: WriteStamp) {
         for (_, shadow) in self.shadows.range_mut(sectors).filter(|(_, shadow)| shadow.is_dropped()) {
-            (shadow.dirty, shadow.seq) = (true, stamp.seq);
+            shadow.dirty = true;
+            shadow.seq = stamp.seq;
         }
     }
 
@@ -263,7 +267,8 @@ impl Content {
 
     /// Whether there is no space to write the zeros behind the end of the file to the rest of its page.
     fn cannot_copy_last_page(&self, draw: Draw) -> bool {
-        let (space, len) = (&self.extents.space, self.len());
+        let space = &self.extents.space;
+        let len = self.len();
         space.free() == 0 && !len.is_multiple_of(PAGE as u64) && space.model.does(Behaviour::FullFailsOverwrite, draw)
     }
 
@@ -290,7 +295,8 @@ impl Content {
     /// Zeroes a range, and frees its whole pages. A crash treats that as a write of zeros.
     pub(crate) fn punch(&mut self, range: Range<u64>, stamp: WriteStamp) {
         for sector in self.extents.written(sector::of(range.clone())) {
-            let (start, end) = (sector::start(sector), sector::start(sector + 1).min(self.len()));
+            let start = sector::start(sector);
+            let end = sector::start(sector + 1).min(self.len());
             let part = range.start.max(start)..range.end.min(end);
             if !part.is_empty() {
                 self.touch(sector, part == (start..end), stamp);
@@ -338,7 +344,8 @@ impl Content {
 
     /// Prepares a truncation. The bytes stay durable until the new length is durable.
     fn truncate(&mut self, len: u64, stamp: WriteStamp) -> io::Result<()> {
-        let (tail, cut) = (len / SECTOR as u64, sector::of_pages(0..len).end);
+        let tail = len / SECTOR as u64;
+        let cut = sector::of_pages(0..len).end;
         if sector::start(tail) < len && self.is_bad(tail, tail + 1) {
             return Err(os_error(libc::EIO));
         }
@@ -384,7 +391,8 @@ impl Content {
         let mut part = Vec::with_capacity((to - from) as usize);
         for sector in from / SECTOR as u64..sector::count(to) {
             let start = sector::start(sector);
-            let (a, b) = (from.saturating_sub(start), (to - start).min(SECTOR as u64));
+            let a = from.saturating_sub(start);
+            let b = (to - start).min(SECTOR as u64);
             match self.shadows.get(&sector) {
                 Some(shadow) => {
                     part.extend_from_slice(shadow.durable.as_ref().map_or(&[], |block| &block[a as usize..b as usize]));

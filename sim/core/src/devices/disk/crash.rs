@@ -148,7 +148,8 @@ impl Content {
         self.shadows.range(first..sector::count(to).max(first)).all(|(&sector, shadow)| {
             let Some(durable) = &shadow.durable else { return false };
             let start = sector::start(sector);
-            let (a, b) = (from.max(start), to.min(start + SECTOR as u64));
+            let a = from.max(start);
+            let b = to.min(start + SECTOR as u64);
             let shown = self.bytes.get(a as usize..b as usize);
             let older = shadow.older.iter().chain(&shadow.pending).map(|version| &version.block);
             older.chain([durable]).all(|block| block[(a - start) as usize..(b - start) as usize] == *shown)
@@ -222,7 +223,8 @@ impl Content {
         self.unreadable.clear();
         self.durable_len = survival.len;
         self.lengths.clear();
-        (self.syncing, self.evict_at) = (None, None);
+        self.syncing = None;
+        self.evict_at = None;
     }
 }
 

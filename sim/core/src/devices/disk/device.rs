@@ -276,7 +276,8 @@ impl Device {
 
     /// The outcome of a sync. That of a directory writes only the journal.
     pub(crate) fn end_sync(&mut self, number: u64, is_directory: bool, limited: &[u32]) -> Synced {
-        let (model, part) = (self.base.model, || self.key.draw(number, slot::PART));
+        let model = self.base.model;
+        let part = || self.key.draw(number, slot::PART);
         if self.aborts > 0 {
             let shuts_down = !model.allows(Behaviour::AbortToReadOnly)
                 || model.allows(Behaviour::AbortToShutdown) && part().again().below(2) == 0;

@@ -34,7 +34,8 @@ fn write(tree: &Tree<Rc<Inode>>, contents: &dyn Fn(&Inode) -> Pages, root: &Path
     }
     // All directories exist by now, and nothing replaces an entry. So no path can lead through a symbolic link.
     for (path, inode) in &tree.files {
-        let (depth, path) = (path.matches('/').count(), root.join(on_host(path)?));
+        let depth = path.matches('/').count();
+        let path = root.join(on_host(path)?);
         if let Some(target) = &inode.target {
             symlink(within_copy(on_host(target)?.into(), depth), path)?;
         } else if inode.metadata().is_file() {

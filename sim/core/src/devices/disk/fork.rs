@@ -30,8 +30,10 @@ impl Disk {
         for (number, (original, survival)) in outcome.files {
             let copy = Inode::new(number, &fork.space, original.attributes.get(), original.target.clone());
             let inode = inodes.entry(number).or_insert(copy);
-            let (original, mut content) = (original.content.borrow(), inode.content.borrow_mut());
-            (content.bytes, content.damage) = (original.bytes.clone(), original.damage.clone());
+            let original = original.content.borrow();
+            let mut content = inode.content.borrow_mut();
+            content.bytes = original.bytes.clone();
+            content.damage = original.damage.clone();
             content.extents = original.extents.clone_to(&fork.space);
             content.apply_crash(survival);
         }

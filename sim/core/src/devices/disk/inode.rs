@@ -64,7 +64,8 @@ impl Drop for Handle {
 
 impl Inode {
     pub(super) fn new(number: u64, space: &Rc<Space>, attributes: Attributes, target: Option<Rc<str>>) -> Rc<Inode> {
-        let (content, attributes) = (RefCell::new(Content::new(space.clone())), Cell::new(attributes));
+        let content = RefCell::new(Content::new(space.clone()));
+        let attributes = Cell::new(attributes);
         Rc::new(Inode {
             number,
             content,
@@ -90,7 +91,8 @@ impl Inode {
     }
 
     pub(crate) fn metadata(&self) -> Metadata {
-        let (content, attributes) = (self.content.borrow(), self.attributes.get());
+        let content = self.content.borrow();
+        let attributes = self.attributes.get();
         let len = self.target.as_ref().map_or(content.len(), |target| target.len() as u64);
         Metadata { inode: self.number, len, allocated: content.allocated(), links: self.links.get(), attributes }
     }

@@ -178,7 +178,8 @@ impl Lengths {
     /// Draws a boundary of a sector or a stop within an append, or the end of any change.
     pub(super) fn drawn(&self, draw: Draw) -> Option<LengthAt> {
         let change = self.changes.get(draw.again().below(self.changes.len() as u64) as usize)?;
-        let (from, to) = (change.from / SECTOR as u64 + 1, sector::count(change.to));
+        let from = change.from / SECTOR as u64 + 1;
+        let to = sector::count(change.to);
         let len = match change.is_append && from < to && draw.below(4) > 0 {
             true => sector::start(draw.again().again().between(from, to - 1)),
             false => change.to,

@@ -302,7 +302,8 @@ impl Disk {
         if let Some(state) = state {
             return CrashDraws::chosen(state.choices.clone(), self.model);
         }
-        let (mut first, mut last) = (self.sequence, 0);
+        let mut first = self.sequence;
+        let mut last = 0;
         let mut see = |seq: u64| (first, last) = (first.min(seq), last.max(seq));
         for inode in self.namespace.inodes().values() {
             inode.content.borrow().unsynced().for_each(&mut see);
@@ -320,7 +321,8 @@ impl Disk {
         // A choice about a file that is gone would only repeat states.
         let left = (draws.mode == Mode::Chosen).then(|| self.namespace.reachable_after(&changes));
         let left: Option<BTreeSet<u64>> = left.map(|entries| entries.iter().map(|(.., number)| *number).collect());
-        let (mut files, nothing) = (BTreeMap::new(), CrashDraws::fixed(Mode::Nothing, self.model));
+        let mut files = BTreeMap::new();
+        let nothing = CrashDraws::fixed(Mode::Nothing, self.model);
         for (&number, inode) in &inodes {
             let draws = if left.as_ref().is_none_or(|left| left.contains(&number)) { draws } else { &nothing };
             let survival = inode.content.borrow().survival(number, self.committed, draws, &stale);
@@ -337,7 +339,8 @@ impl Disk {
 
     /// Loses power, with this outcome or a drawn one. Returns the effects, and a hash of the surviving data.
     pub(crate) fn crash(&mut self, state: Option<&CrashState>) -> (Counts, u64) {
-        (self.device.busy_until, self.device.aborted) = (0, None);
+        self.device.busy_until = 0;
+        self.device.aborted = None;
         self.crashes += 1;
         let outcome = self.outcome(&self.draws(self.key, self.crashes, state));
         self.namespace.apply_crash(&outcome.changes);
@@ -361,7 +364,8 @@ impl Disk {
 
     /// Replaces the disk by an empty one.
     pub(crate) fn wipe(&mut self) {
-        (self.device.empty, self.device.aborted) = (true, None);
+        self.device.empty = true;
+        self.device.aborted = None;
         for (path, inode) in self.namespace.after(&BTreeSet::new()).files {
             let len = self.wiped.entry(path).or_default();
             *len = inode.content.borrow().durable_len.max(*len);

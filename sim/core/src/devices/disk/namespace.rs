@@ -337,7 +337,9 @@ impl Namespace {
 
     /// The directory, the name and the inode number of each entry that is left if these changes are durable.
     pub(super) fn reachable_after(&self, kept: &BTreeSet<u64>) -> Vec<(DirNo, Rc<str>, u64)> {
-        let (mut dirs, mut open, mut entries) = (self.entries_after(kept), vec![ROOT], Vec::new());
+        let mut dirs = self.entries_after(kept);
+        let mut open = vec![ROOT];
+        let mut entries = Vec::new();
         while let Some(dir) = open.pop() {
             for (name, entry) in dirs.remove(&dir).into_iter().flatten() {
                 open.extend(directory(&entry));
@@ -431,7 +433,8 @@ fn below(entries: &Entries) -> impl Iterator<Item = DirNo> {
 }
 
 fn walk<'a>(entries: impl Fn(DirNo) -> Option<&'a Entries>) -> Tree<Rc<Inode>> {
-    let (mut files, mut directories) = (Vec::new(), Vec::new());
+    let mut files = Vec::new();
+    let mut directories = Vec::new();
     let mut open = vec![(String::new(), ROOT)];
     while let Some((above, dir)) = open.pop() {
         for (name, entry) in entries(dir).into_iter().flatten() {

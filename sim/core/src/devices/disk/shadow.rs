@@ -126,7 +126,9 @@ impl Shadow {
         if !self.dirty {
             return;
         }
-        let (seq, until, tainted) = (self.seq, stamp.seq, self.tainted);
+        let seq = self.seq;
+        let until = stamp.seq;
+        let tainted = self.tainted;
         let version = || Version { block: sector::copy(bytes, sector), seq, until, tainted };
         if self.pending.is_none() && since.is_some_and(|since| seq <= since) {
             self.pending = Some(version());

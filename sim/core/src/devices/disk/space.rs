@@ -102,7 +102,8 @@ impl Extents {
 
     /// Turns a range into a hole.
     pub(super) fn free(&mut self, sectors: Range<u64>) {
-        let (Range { start, end }, mut count) = (self.within(sectors), self.count);
+        let Range { start, end } = self.within(sectors);
+        let mut count = self.count;
         for sector in &mut self.sectors[start as usize..end as usize] {
             count -= u64::from(std::mem::replace(sector, Extent::Hole) != Extent::Hole);
         }

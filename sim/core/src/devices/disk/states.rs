@@ -127,7 +127,8 @@ impl CrashStates<'_> {
     }
 
     fn directories(&self, changes: BTreeSet<u64>) -> Directories {
-        let (mut settled, mut unsettled) = (0u64, BTreeMap::<u64, Vec<u64>>::new());
+        let mut settled = 0u64;
+        let mut unsettled = BTreeMap::<u64, Vec<u64>>::new();
         for entry @ (_, _, number) in &self.disk.namespace.reachable_after(&changes) {
             let name = ValueHasher::hash(entry);
             match self.inodes.get(number).map(|inode| inode.content.borrow()) {

@@ -47,7 +47,8 @@ impl Content {
             None => (0..u64::MAX, self.lengths.changed().map(|_| LengthAt { len: self.len(), seq: since })),
         };
         let journaled = self.lengths.journaled_with(len);
-        let (len_changed, len) = (len.is_some(), len.unwrap_or(LengthAt { len: self.durable_len, seq: 0 }));
+        let len_changed = len.is_some();
+        let len = len.unwrap_or(LengthAt { len: self.durable_len, seq: 0 });
         self.syncing = Some(RunningSync { since, sectors: (sectors.start, sectors.end), len, len_changed, journaled });
         let dirty = self.shadows.iter().filter(|(sector, shadow)| shadow.dirty && sectors.contains(sector)).count();
         (dirty * SECTOR) as u64
@@ -199,7 +200,8 @@ impl Content {
 
     /// Evicts what failed syncs have dropped, so that reads show the durable bytes. Returns the number of sectors.
     pub(crate) fn evict(&mut self) -> u64 {
-        let (due, model) = (self.evict_at.take(), self.extents.space.model);
+        let due = self.evict_at.take();
+        let model = self.extents.space.model;
         let loses_blocks = due.is_some_and(|at| model.does(Behaviour::DroppedBlockUnreadable, Draw(at)));
         let dropped = self.shadows.iter().filter(|(_, shadow)| shadow.is_dropped());
         let dropped: Vec<u64> = dropped.map(|(&sector, _)| sector).collect();
@@ -245,7 +247,8 @@ impl Content {
     /// The version of a sector that the running sync writes.
     fn take_in_flight(&mut self, sector: u64) -> Version {
         let shadow = self.shadows.get_mut(&sector).expect("what is in flight has a shadow");
-        let (seq, tainted) = (shadow.seq, shadow.tainted);
+        let seq = shadow.seq;
+        let tainted = shadow.tainted;
         let cached = || Version { block: sector::copy(&self.bytes, sector), seq, until: u64::MAX, tainted };
         shadow.pending.take().unwrap_or_else(cached)
     }

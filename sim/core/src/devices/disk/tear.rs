@@ -90,7 +90,8 @@ impl FileAtCrash<'_> {
     /// The surviving bytes of each sector that has a shadow.
     pub(super) fn survivors(&self) -> Vec<(u64, &Shadow, Survivor)> {
         let sectors = self.content.shadows.iter().map(|(&sector, shadow)| SectorAtCrash { file: self, sector, shadow });
-        let (sectors, mut survivors) = (sectors.collect::<Vec<_>>(), Vec::new());
+        let sectors = sectors.collect::<Vec<_>>();
+        let mut survivors = Vec::new();
         for page in sectors.chunk_by(|a, b| a.sector / sector::PER_PAGE == b.sector / sector::PER_PAGE) {
             let written_back = match self.draws.mode {
                 _ if self.is_atomic() && !page[0].may_survive(NOW) => Some(NEVER),
@@ -199,7 +200,8 @@ impl<'a> SectorAtCrash<'a> {
 
     /// Draws one of the versions. The first of the overwritten ones stands for all, since their order is drawn.
     fn drawn(&self, draw: Draw) -> Which<'a> {
-        let (shadow, draws) = (self.shadow, self.file.draws);
+        let shadow = self.shadow;
+        let draws = self.file.draws;
         let versions = self.versions_among(shadow.older.get(..1).unwrap_or_default());
         match draws.mode {
             _ if shadow.dirty && draws.keeps_data(shadow.seq, draw) && self.may_survive(shadow.seq) => {
@@ -226,7 +228,9 @@ impl<'a> SectorAtCrash<'a> {
     }
 
     fn version(&self, which: Which) -> (Block, Origin) {
-        let (content, shadow, sector) = (self.file.content, self.shadow, self.sector);
+        let content = self.file.content;
+        let shadow = self.shadow;
+        let sector = self.sector;
         let (block, seq, origin) = match which {
             Which::Newest(seq) => {
                 let origin = Origin::Written { tainted: shadow.tainted };
@@ -278,7 +282,8 @@ impl<'a> SectorAtCrash<'a> {
         let (older, origin) =
             if survivor.is_newest { self.version(Which::Durable) } else { (survivor.block.clone(), survivor.origin) };
         let unit = self.file.draws.model.atomic;
-        let (new_first, at) = (draw.below(3), draw.again().between(1, (SECTOR / unit) as u64 - 1));
+        let new_first = draw.below(3);
+        let at = draw.again().between(1, (SECTOR / unit) as u64 - 1);
         let is_new = |i: u64| match new_first {
             0 => i < at,
             1 => i >= at,

@@ -310,10 +310,13 @@ mod tests {
         let key = Seed(1).key(Purpose::Link, "a->b");
         let plain = LinkConfig::default();
         let faulty = LinkConfig { loss: 0.3, duplicate: 0.5, ..plain };
-        let (mut a, mut b) = (Link::new(key, plain), Link::new(key, faulty));
-        let (mut lost, mut duplicated) = (0, 0);
+        let mut a = Link::new(key, plain);
+        let mut b = Link::new(key, faulty);
+        let mut lost = 0;
+        let mut duplicated = 0;
         for _ in 0..1_000 {
-            let (plain, faulty) = (a.next_fate(), b.next_fate());
+            let plain = a.next_fate();
+            let faulty = b.next_fate();
             assert_eq!((plain.latency, plain.order), (faulty.latency, faulty.order));
             lost += u32::from(faulty.lost);
             duplicated += u32::from(faulty.duplicate.is_some());

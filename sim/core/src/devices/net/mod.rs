@@ -298,7 +298,8 @@ impl Net {
 
     #[inline]
     pub(crate) fn link(&mut self, from: NodeId, to: NodeId) -> &mut Link {
-        let (from, to) = (from.index(), to.index());
+        let from = from.index();
+        let to = to.index();
         if !matches!(self.links[from].get(to), Some(Some(_))) {
             self.connect(from, to);
         }
@@ -363,7 +364,8 @@ impl Net {
     #[inline]
     pub(crate) fn arrive(&mut self, id: MessageId, incarnation_of: impl FnOnce(NodeId) -> Option<u32>) -> Arrival {
         let mut message = self.messages.remove(id).expect("a message arrives once");
-        let (from, to) = (message.from.node, message.to.node);
+        let from = message.from.node;
+        let to = message.to.node;
         if from != to {
             let link = self.link(from, to);
             link.backlog -= u32::from(message.was_held);

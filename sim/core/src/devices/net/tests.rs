@@ -14,7 +14,8 @@ fn net(config: LinkConfig) -> Net {
 
 /// Sends from the first incarnation of `A`. Returns the copies in flight, with their times of arrival.
 fn send(net: &mut Net, to: NodeId) -> Result<Vec<(u64, MessageId)>, Loss> {
-    let (message, mut copies) = (Message::new(A.port(1), 1, to.port(1), b"ping".to_vec()), Vec::new());
+    let message = Message::new(A.port(1), 1, to.port(1), b"ping".to_vec());
+    let mut copies = Vec::new();
     net.send(0, message, &mut Effects::default(), |at, _, id| copies.push((at, id))).map_err(|(_, loss)| loss)?;
     Ok(copies)
 }
@@ -41,7 +42,8 @@ fn a_partition_drops_new_messages_and_those_that_a_clog_holds() {
     net.link(A, B).clogged = 1;
     assert!(matches!(net.arrive(id, |_| Some(1)), Arrival::Held));
     let link = net.link(A, B);
-    (link.cut, link.severed) = (1, 1);
+    link.cut = 1;
+    link.severed = 1;
     let held = link.held[0];
     assert!(matches!(net.arrive(held, |_| Some(1)), Arrival::Lost(_, Loss::Partition)));
     assert_eq!(send(&mut net, B), Err(Loss::Partition));

@@ -198,7 +198,8 @@ impl Udp {
 
     /// Linux's `udp_disconnect`.
     pub(crate) fn disconnect(&mut self) {
-        (self.peer, self.local) = (None, self.bound_to);
+        self.peer = None;
+        self.local = self.bound_to;
     }
 
     pub(crate) fn join(&mut self, membership: Membership) -> Result<(), Errno> {
@@ -265,7 +266,9 @@ impl Sockets {
         let port = ip::port_to_bind(to.port(), draw, is_free)?;
         let rank = self.udp.iter().map(|(_, other)| other.rank + 1).max().unwrap_or(0);
         let socket = self.udp(id);
-        (socket.local, socket.bound_to, socket.rank) = (SocketAddr::new(to.ip(), port), to, rank);
+        socket.local = SocketAddr::new(to.ip(), port);
+        socket.bound_to = to;
+        socket.rank = rank;
         Ok(())
     }
 }

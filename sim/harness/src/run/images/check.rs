@@ -63,7 +63,8 @@ impl Ended<'_> {
 
     /// Boots the node from an image, with the check as its code.
     fn open(&self, check: &str, origin: Origin<'_>, disk: Disk) {
-        let (node, quiet) = (origin.loss.node, self.prepared.run.plan.run.quiet);
+        let node = origin.loss.node;
+        let quiet = self.prepared.run.plan.run.quiet;
         world::with(|world| {
             world.record(node, Kind::Disk, |_| format!("becomes {}", origin.describe()));
             world.disks.by_node[node.index()] = disk;
@@ -94,7 +95,8 @@ impl Ended<'_> {
 /// Takes an image after a uniformly drawn change of the next recovery (reservoir sampling), with the number of that
 /// change.
 fn sample_recovery(key: Key, number: u64) -> Rc<Cell<Option<(u64, Disk)>>> {
-    let (sample, changes) = (Rc::new(Cell::new(None)), Cell::new(0));
+    let sample = Rc::new(Cell::new(None));
+    let changes = Cell::new(0);
     let taken = sample.clone();
     let listener = move |node: NodeId| {
         changes.update(|changes| changes + 1);
@@ -121,7 +123,8 @@ fn run_alone(node: NodeId, opener: Opener, limit: u64) -> Option<Result<(), Viol
     world::set_main(
         node,
         Rc::new(move || {
-            let (open, found) = (opener(), found.clone());
+            let open = opener();
+            let found = found.clone();
             Box::pin(async move {
                 found.set(Some(open.await));
                 world::with(|world| world.kernel.halted = true);

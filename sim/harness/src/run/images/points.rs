@@ -154,7 +154,8 @@ impl Points {
 
     fn visit(&self, node: NodeId, draws: bool) {
         self.points.update(|points| points + 1);
-        let (point, at_ns) = (self.points.get(), world::now());
+        let point = self.points.get();
+        let at_ns = world::now();
         if !draws && self.states.is_none() {
             return;
         }
@@ -265,7 +266,8 @@ impl Points {
 
     /// The images to open, in the order of the run. There are none unless the run `is_sound`.
     pub(super) fn take(&self, is_sound: bool) -> (Vec<Image>, Option<Enumeration>) {
-        let (mut images, mut enumeration) = (Vec::new(), None);
+        let mut images = Vec::new();
+        let mut enumeration = None;
         if let Some(states) = &self.states {
             let mut states = states.borrow_mut();
             images = states.take();

@@ -169,7 +169,8 @@ impl Run<'_> {
             files.include(&again.report.programs.files);
             digests.write(again.report.digest.as_bytes());
             if again.report.has_violation() {
-                (shown, shown_execution) = (again, execution());
+                shown = again;
+                shown_execution = execution();
                 break;
             }
             add_new(&mut known, again.report.known);

@@ -48,7 +48,8 @@ impl<T> Sample<T> {
         };
         let states = disk.crash_states();
         self.is_cut |= states.is_incomplete();
-        let (mut all, mut new) = ((1..).zip(states.all()), BTreeMap::new());
+        let mut all = (1..).zip(states.all());
+        let mut new = BTreeMap::new();
         let add = |new: &mut BTreeMap<_, _>, (number, state): (u64, CrashState)| {
             if !self.seen.contains(&(node, state.hash)) {
                 new.entry(state.hash).or_insert((number, state));

@@ -34,7 +34,8 @@ impl Injector {
         }
         for (group, (first, more)) in by_group {
             let of_group = (0..nodes.len()).filter(|&index| nodes[index].group == group);
-            let (down, all) = (of_group.clone().filter(|&index| !is_up(id(index))).count(), of_group.count());
+            let down = of_group.clone().filter(|&index| !is_up(id(index))).count();
+            let all = of_group.count();
             let Some(allowed) = self.max_down.borrow().of(&nodes[first.index()]).allows(all) else { continue };
             if down + more > allowed {
                 return Some(format!("{down} of {all} {group} nodes are down and max_down allows {allowed}"));
@@ -45,7 +46,9 @@ impl Injector {
 
     /// The reason, if progress could not be demanded from the nodes that a permanent fault spares.
     fn leaves_no_majority(&self, fault: &Fault<Vec<NodeId>>) -> Option<String> {
-        let (nodes, disabled, client) = (&self.roster.borrow().nodes, disabled_by(fault), self.instance.client_role());
+        let nodes = &self.roster.borrow().nodes;
+        let disabled = disabled_by(fault);
+        let client = self.instance.client_role();
         disabled.iter().map(|node| &nodes[node.index()]).find_map(|node| {
             if node.role == OPERATOR || Some(&node.role) == client.as_ref() {
                 return Some(format!("only servers can fail forever, and {} is none", node.name));
@@ -53,7 +56,8 @@ impl Injector {
             let group: Vec<NodeId> =
                 (0..nodes.len()).filter(|&index| nodes[index].group == node.group).map(id).collect();
             let failed = group.iter().filter(|it| disabled.contains(it) || has_failed_permanently(**it)).count();
-            let (all, name) = (group.len(), &node.group);
+            let all = group.len();
+            let name = &node.group;
             (2 * failed >= all)
                 .then(|| format!("{failed} of {all} {name} nodes would fail forever, which is no minority"))
         })
@@ -83,7 +87,8 @@ pub(super) fn disabled_by(fault: &Fault<Vec<NodeId>>) -> Vec<NodeId> {
 
 /// The reason, if the fault would permanently destroy protected data.
 fn loses(fault: &Fault<Vec<NodeId>>, protected: &Protected) -> Option<&'static str> {
-    let (destroyed, damaged) = (fault.destroys(), fault.damages());
+    let destroyed = fault.destroys();
+    let damaged = fault.damages();
     let dies = |group: &Vec<NodeId>| !group.is_empty() && group.iter().all(|node| destroyed.contains(node));
     if protected.memories.iter().any(dies) {
         return Some("it would destroy the last copy");

@@ -54,7 +54,9 @@ impl Injector {
             rule.involved.matched = matched;
             return state.over(index);
         };
-        let (what, lasts, about) = (what.clone(), rule.lasts(i), Involved { matched, ..rule.involved.clone() });
+        let what = what.clone();
+        let lasts = rule.lasts(i);
+        let about = Involved { matched, ..rule.involved.clone() };
         drop(state);
 
         let of = Alternative { rule: index, index: alternative };
@@ -216,7 +218,8 @@ impl Injector {
         }
         fault::apply(id, &fault, &text, self);
         let mut state = self.state.borrow_mut();
-        (state.applying, state.stepping) = (false, None);
+        state.applying = false;
+        state.stepping = None;
         if firing.is_some() {
             return;
         }
@@ -230,7 +233,8 @@ impl Injector {
 
     /// A fault that ends at another time than the report states would make the run test something else.
     fn assert_ends_now(&self, id: u32, ends: Option<u64>) {
-        let (state, now) = (self.state.borrow(), world::now());
+        let state = self.state.borrow();
+        let now = world::now();
         let planned = ends.unwrap_or(u64::MAX).min(state.main_ends);
         assert!(now == planned, "fault {id} ends at {}, but was planned to end at {}", Stamp(now), Stamp(planned));
     }

@@ -166,7 +166,8 @@ fn has_missed_until(rule: &Rule) -> bool {
 }
 
 pub(super) fn summarize(rule: &Rule) -> String {
-    let (name, entry) = (&rule.name, &rule.rule);
+    let name = &rule.name;
+    let entry = &rule.rule;
     let mut text = match (rule.tried, &entry.when, &entry.after) {
         (0, ..) if rule.scheduled > 0 => format!("{name} never fired: the main phase ended before its `delay` did"),
         (0, Some(_), _) => return format!("{name} never fired: {}", rule.explain_miss(Edge::When)),

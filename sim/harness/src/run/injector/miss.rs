@@ -90,7 +90,9 @@ impl Rule {
 
     /// The conditions that a trigger has before its `nth`, with their keys.
     fn conditions(&self, edge: Edge) -> Vec<(Condition, &'static str)> {
-        let (when, rule, is_start) = (self.trigger(edge), &self.rule, edge == Edge::When);
+        let when = self.trigger(edge);
+        let rule = &self.rule;
+        let is_start = edge == Edge::When;
         let all = [
             (Condition::Where, "where", !when.fields.is_empty()),
             (Condition::Node, "node", when.node.is_some()),

@@ -63,7 +63,8 @@ fn watch_for(when: &When) -> Watch {
 impl Injector {
     /// Subscribes to the occurrences that the rules wait for.
     pub(super) fn watch(self: &Rc<Self>) {
-        let (mut all, mut watching) = (Watch::default(), Vec::new());
+        let mut all = Watch::default();
+        let mut watching = Vec::new();
         for (index, rule) in self.state.borrow_mut().rules.iter_mut().enumerate() {
             for (edge, when, _) in rule.rule.triggers() {
                 let watch = watch_for(when);
@@ -72,7 +73,8 @@ impl Injector {
                 rule.matchers[edge as usize].calls = watch.syscalls;
             }
         }
-        let (injector, is_watching) = (Rc::downgrade(self), !watching.is_empty());
+        let injector = Rc::downgrade(self);
+        let is_watching = !watching.is_empty();
         let listener = move |node: NodeId, occurrence: Occurrence<'_>| {
             if let Some(injector) = injector.upgrade() {
                 injector.occurred(&watching, node, occurrence);
@@ -87,7 +89,8 @@ impl Injector {
             Occurrence::Sent(message) | Occurrence::Delivered(message) => Some(message),
             _ => None,
         };
-        let (peer, message_type) = (message.map(|it| it.peer), message.and_then(|it| it.message_type));
+        let peer = message.map(|it| it.peer);
+        let message_type = message.and_then(|it| it.message_type);
         let found = Match { node, group: None, peer, message_type };
         for &(index, edge) in watching {
             let candidate = {
@@ -119,7 +122,8 @@ impl Injector {
 impl Rule {
     /// Returns the occurrence as a candidate if the trigger waits for its kind, wherever it happens.
     fn candidate(&mut self, edge: Edge, occurrence: Occurrence<'_>, found: Match, now: u64) -> Option<Candidate> {
-        let (when, matcher) = (self.rule.trigger(edge)?.0, &mut self.matchers[edge as usize]);
+        let when = self.rule.trigger(edge)?.0;
+        let matcher = &mut self.matchers[edge as usize];
         let is_named = |wanted: &Option<String>, name: &str| wanted.as_deref() == Some(name);
         let is_awaited = match occurrence {
             Occurrence::Sent(message) => when.sent.as_ref().is_some_and(|it| matcher.has_message(it, message)),

@@ -135,7 +135,8 @@ impl Rule {
 
     /// The draws for the targets and the nemesis of the i-th occurrence.
     pub(super) fn target_draws(&self, i: u64) -> impl FnMut() -> Draw + use<> {
-        let (key, mut next) = (self.key, slot::TARGETS);
+        let key = self.key;
+        let mut next = slot::TARGETS;
         move || {
             next += 1;
             key.draw(next, i)
@@ -196,7 +197,8 @@ impl Rule {
     pub(super) fn count_match(&mut self, message_type: Option<MessageType>, now: u64) -> Option<u64> {
         let nth = self.trigger(Edge::When).nth.unwrap_or(1);
         let arming = *self.arming(message_type);
-        let (is_due, number) = (arming.matches + 1 >= nth, arming.number + 1);
+        let is_due = arming.matches + 1 >= nth;
+        let number = arming.number + 1;
         let next_from = match self.interval(message_type, number) {
             Some(interval) => Some(now.saturating_add(interval)),
             None => self.rule.after.as_ref().map(|_| NEVER),

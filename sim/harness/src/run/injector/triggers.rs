@@ -49,7 +49,8 @@ impl Injector {
             for (edge, when, _) in rule.rule.triggers() {
                 ops.extend(when.op.clone().map(|op| (index, edge, op)));
                 let Some(name) = &when.event else { continue };
-                let (injector, kind) = (Rc::downgrade(self), EVENTS.iter().find(|kind| kind.name == name.as_str()));
+                let injector = Rc::downgrade(self);
+                let kind = EVENTS.iter().find(|kind| kind.name == name.as_str());
                 let listener = Rc::new(move |moment: &Moment, event: &dyn AnyEvent| {
                     if let Some(injector) = injector.upgrade() {
                         injector.observed(index, edge, moment, Some((kind, event)));
@@ -201,7 +202,8 @@ impl State {
         if !self.in_main {
             return;
         }
-        let (now, name) = (world::now(), self.rules[index].name.clone());
+        let now = world::now();
+        let name = self.rules[index].name.clone();
         self.end_with(&name);
         for i in 0..self.rules.len() {
             let rule = &mut self.rules[i];

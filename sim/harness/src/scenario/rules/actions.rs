@@ -103,7 +103,8 @@ impl Rules<'_> {
                 }
                 let lasts =
                     rule.lasts.as_ref().map_or(self.plan.run.main, |lasts| lasts.ends().1).min(self.plan.run.main);
-                let (both, help) = (up.nanos().saturating_add(down.nanos()), "increase `up` or `down`");
+                let both = up.nanos().saturating_add(down.nanos());
+                let help = "increase `up` or `down`";
                 if both > 0 {
                     self.check_frequency(Time::from_nanos(both), lasts, key("up"), help);
                 }

@@ -146,7 +146,8 @@ impl Rules<'_> {
         }
         for (key, share) in [("breakpoints", run.breakpoints), ("memory_breakpoints", run.memory_breakpoints)] {
             if !(0.0..=1.0).contains(&share) {
-                let (title, span) = (format!("`{key}` is {share}"), self.span(&["run", key]));
+                let title = format!("`{key}` is {share}");
+                let span = self.span(&["run", key]);
                 self.report(title, span, "expected a fraction from 0 to 1", "1 enables all breakpoints");
             }
         }
@@ -159,8 +160,8 @@ impl Rules<'_> {
             }
         }
         for name in run.spin_loops.iter().filter(|name| !name.contains("+0x")) {
-            let (title, span) =
-                (format!("`{name}` is not the name of an instruction"), self.span(&["run", "spin_loops"]));
+            let title = format!("`{name}` is not the name of an instruction");
+            let span = self.span(&["run", "spin_loops"]);
             self.report(title, span, "expected a name such as `main.work+0x1c`", "copy it from the report of the hang");
         }
         if run.zones == 0 {
@@ -185,7 +186,8 @@ impl Rules<'_> {
     }
 
     fn properties(&mut self) {
-        let (network, disk) = (self.plan.network.get_ref(), &self.plan.disk);
+        let network = self.plan.network.get_ref();
+        let disk = &self.plan.disk;
         let problems: [(&[&str], _); 3] = [
             (&["network"], network.problem()),
             (&["disk"], disk.problem()),

@@ -105,7 +105,8 @@ impl Generator<'_> {
             let is_enabled = mode == Actions::Undisturbed || self.is_enabled(&name, subject.template().action.chance);
             if is_enabled && is_possible() {
                 let mut rule = subject.template().action.clone();
-                let (action, on) = (action.as_str(), format!("random({OPERATOR})"));
+                let action = action.as_str();
+                let on = format!("random({OPERATOR})");
                 let action = toml::toml! { action = { name = action, on = on } };
                 rule.keys.insert("do".to_owned(), action.into());
                 self.add_rule(subject, &name, rule);

@@ -128,7 +128,8 @@ impl<'a> Generator<'a> {
         }
         if !has_images && self.add_permanent_failure(&subject) {
             // The nodes that remain are a bare majority, so they must keep their data and their places.
-            (subject.swarm.corruption, subject.swarm.wipes) = (Affected::None, Affected::None);
+            subject.swarm.corruption = Affected::None;
+            subject.swarm.wipes = Affected::None;
         } else {
             self.add_actions(&subject, Actions::Usual);
         }
@@ -236,7 +237,8 @@ impl<'a> Generator<'a> {
 
     /// Replaces the draws in a value by their results. `path` is the key of the draws.
     fn resolve(&mut self, path: &str, value: Value) -> Value {
-        let (mut draws, mut value) = (Draws::new(self.choices), document::with_span(value, &self.span));
+        let mut draws = Draws::new(self.choices);
+        let mut value = document::with_span(value, &self.span);
         draws.visit(path, &mut value);
         self.problems.extend(draws.problems);
         document::from_value(&value).expect("a tree can be read as a value")

@@ -64,7 +64,8 @@ fn mutate(source: &str, (by_line, what, at, other): Change) -> String {
         true => source.split_inclusive('\n').map(str::to_owned).collect(),
         false => source.chars().map(String::from).collect(),
     };
-    let (at, other) = (at % pieces.len().max(1), other % pieces.len().max(1));
+    let at = at % pieces.len().max(1);
+    let other = other % pieces.len().max(1);
     if pieces.is_empty() {
         return String::new();
     }

@@ -57,7 +57,8 @@ struct Holders {
 impl Protect for Holders {
     fn subscribe(on: &mut On<Self>) {
         on.fold::<Has>(|holders, moment, has| {
-            (holders.whole, holders.recovers) = (has.whole, has.recovers);
+            holders.whole = has.whole;
+            holders.recovers = has.recovers;
             if has.recovers {
                 holders.wiped.retain(|node| *node != moment.node);
             }
@@ -192,7 +193,8 @@ fn so_it_is_with_every_fault_that_damages() {
 #[test]
 fn a_disk_that_has_lied_is_never_whole_again() {
     let lies = |n: usize| format!("disk = {{ nodes = \"copy-{n}\", set = {{ lying_sync = true }} }}");
-    let (a, b) = (lies(0), lies(1));
+    let a = lies(0);
+    let b = lies(1);
     assert_eq!(happened("", "", &[(500, a.as_str()), (520, b.as_str()), (540, ROT[2])]), "1 2", "while it lasts");
     let after = [(500, a.as_str()), (1_000, ROT[1]), (1_500, ROT[2])];
     assert!(run("", "", &after).counters["disk.lies"] > 0);

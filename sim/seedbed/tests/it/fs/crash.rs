@@ -67,9 +67,11 @@ impl Crash {
         let disk = DiskConfig { sync: Latency::Constant(Time::new(ms(10))), ..self.disk };
         let run = Simulation::builder().seed(seed).disks(disk).build().unwrap().run(|sim| {
             let found = Rc::new(RefCell::new(None));
-            let (log, code) = (found.clone(), self.code.clone());
+            let log = found.clone();
+            let code = self.code.clone();
             let node = sim.node("a", move || {
-                let (log, code) = (log.clone(), code());
+                let log = log.clone();
+                let code = code();
                 async move { drop(log.replace(code.await)) }
             });
             if let Some(patch) = self.patch {

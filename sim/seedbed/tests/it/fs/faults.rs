@@ -52,8 +52,9 @@ async fn noted<T>(
 
 async fn run_node(seen: Rc<RefCell<Seen>>) {
     let files = OpenOptions::new().read(true).write(true).create(true);
-    let (table, log, old) =
-        (files.open("table").await.unwrap(), files.open("log").await.unwrap(), files.open("kept").await.unwrap());
+    let table = files.open("table").await.unwrap();
+    let log = files.open("log").await.unwrap();
+    let old = files.open("kept").await.unwrap();
     old.write_all_at(&kept(), 0).await.unwrap();
     old.sync_all().await.unwrap();
     fs::sync_dir("").await.unwrap();
@@ -451,7 +452,8 @@ fn patches_stack_and_come_off_in_any_order() {
         assert_eq!(world.window(speed), "all fast");
 
         let full = |free| Fault::DiskFull { nodes: a(), free: Size::from_bytes(free) };
-        let (none, some) = (sim.inject(full(0)), sim.inject(full(1 << 20)));
+        let none = sim.inject(full(0));
+        let some = sim.inject(full(1 << 20));
         assert_eq!(world.window(errors), "append ENOSPC, write ENOSPC");
         drop(none);
         assert_eq!(world.window(errors), "");

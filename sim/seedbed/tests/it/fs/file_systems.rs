@@ -180,7 +180,8 @@ fn a_commit_of_the_journal_saves_the_earlier_truncations_of_other_files() {
     assert_eq!(leave("f=AA g=C", async || write_and_sync(cut().await, 0).await), [Posix, Ext4, Xfs, Btrfs]);
     // An append before the truncation may have been committed in the background.
     let appended_first = async || {
-        let (file, other) = (durable("f", &[b'A'; 2 * SECTOR]).await, durable("g", &[b'B'; SECTOR]).await);
+        let file = durable("f", &[b'A'; 2 * SECTOR]).await;
+        let other = durable("g", &[b'B'; SECTOR]).await;
         other.append(&[b'C'; SECTOR]).await.unwrap();
         file.set_len(0).await.unwrap();
         other.sync_data().await.unwrap();
@@ -383,7 +384,8 @@ fn an_append_that_a_failed_sync_dropped_may_be_unreadable_until_it_is_written_ag
         assert_eq!(errno(file.sync_all().await), "EIO");
         time::sleep(ms(300_000)).await;
         let read = async |at: usize| errno(file.read_at(&mut [0], at as u64).await);
-        let (old, new) = (read(0).await, read(PAGE).await);
+        let old = read(0).await;
+        let new = read(PAGE).await;
         file.append(b"more").await.unwrap();
         [format!("{old} {new} {}", read(PAGE).await)].into()
     };
@@ -393,7 +395,8 @@ fn an_append_that_a_failed_sync_dropped_may_be_unreadable_until_it_is_written_ag
 #[test]
 fn each_handle_that_was_open_reports_a_failed_sync_once() {
     let syncs = async || {
-        let (file, other) = (durable("f", b"old").await, File::open("f").await.unwrap());
+        let file = durable("f", b"old").await;
+        let other = File::open("f").await.unwrap();
         await_fault().await;
         file.write_all_at(b"new", 0).await.unwrap();
         let mut said = vec![errno(file.sync_all().await)];
@@ -431,7 +434,8 @@ fn a_failed_commit_ends_the_file_system_until_the_node_is_rebooted() {
         if node::incarnation() > 1 {
             return [format!("rebooted {}", errno(fs::write("f", b"").await))].into();
         }
-        let (file, other) = (durable("f", b"old").await, durable("g", b"old").await);
+        let file = durable("f", b"old").await;
+        let other = durable("g", b"old").await;
         await_fault().await;
         file.write_all_at(b"new", 0).await.unwrap();
         other.write_all_at(b"new", 0).await.unwrap();

@@ -27,9 +27,11 @@ fn incarnations(
         .unwrap()
         .run(|sim| {
             let done = Rc::new(RefCell::new(Vec::new()));
-            let (log, code) = (done.clone(), Rc::new((first, second)));
+            let log = done.clone();
+            let code = Rc::new((first, second));
             let node = sim.node("a", move || {
-                let (log, code) = (log.clone(), code.clone());
+                let log = log.clone();
+                let code = code.clone();
                 async move {
                     let incarnation = node::incarnation();
                     if incarnation == 1 {
@@ -313,7 +315,8 @@ fn paths_are_whatever_std_takes_as_long_as_they_are_text() {
 
     let run = simulate(1, |sim| {
         sim.node("a", || async {
-            let (dir, file) = (PathBuf::from("dir"), Path::new("dir").join("file"));
+            let dir = PathBuf::from("dir");
+            let file = dir.join("file");
             fs::create_dir(&dir).await.unwrap();
             fs::write(&file, "text").await.unwrap();
             assert_eq!(fs::read("dir/file".to_owned()).await.unwrap(), b"text");

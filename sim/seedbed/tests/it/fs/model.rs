@@ -147,7 +147,8 @@ impl Model {
             Step::Rename(from, to) if from == to => {}
             Step::Rename(from, to) => {
                 let node = paths(&self.cached)[*from];
-                let (unlink, link) = ((self.entry(from), None), (self.entry(to), Some(node)));
+                let unlink = (self.entry(from), None);
+                let link = (self.entry(to), Some(node));
                 if self.nodes[node].is_some() && unlink.0.0 != link.0.0 {
                     self.change(vec![link], true);
                     self.change(vec![unlink], false);

@@ -32,7 +32,8 @@ fn readers(n: u64, config: DiskConfig, meanwhile: impl FnOnce(&Sim) + Send) -> V
                 let file = OpenOptions::new().read(true).write(true).create(true).open("x").await.unwrap();
                 file.write_all_at(&[7; 1000], 0).await.unwrap();
                 for _ in 0..n {
-                    let (file, log) = (file.clone(), log.clone());
+                    let file = file.clone();
+                    let log = log.clone();
                     seedbed::task::spawn(async move {
                         file.read_exact_at(&mut [0; 1000], 0).await.unwrap();
                         log.borrow_mut().push(time::now().as_nanos() / 1_000_000);
@@ -133,7 +134,8 @@ fn a_heal_ends_what_a_slow_disk_would_have_gone_on_with_for_hours() {
 fn stalls_hold_what_is_under_way_and_end_one_by_one() {
     let stalled = |sim: &Sim| {
         sim.run_for(Duration::from_micros(500));
-        let (first, second) = (sim.inject(Fault::DiskStall(a())), sim.inject(Fault::DiskStall(a())));
+        let first = sim.inject(Fault::DiskStall(a()));
+        let second = sim.inject(Fault::DiskStall(a()));
         sim.run_for(ms(500));
         drop(first);
         sim.run_for(ms(500));

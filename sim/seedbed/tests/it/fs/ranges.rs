@@ -47,7 +47,8 @@ async fn perform(step: Step, value: u8, file: &fs::File) {
     let file = file.clone();
     match step {
         Step::Write { at, n, is_synced } => {
-            let (verb, byte) = (if is_synced { "write_dsync" } else { "write" }, char::from(letter(value)));
+            let verb = if is_synced { "write_dsync" } else { "write" };
+            let byte = char::from(letter(value));
             program::calls(&format!("{verb} f {} {} {byte}", at * UNIT, n * UNIT)).await;
         }
         Step::SetLen(len) => file.set_len((len * UNIT) as u64).await.unwrap(),
@@ -59,7 +60,9 @@ async fn perform(step: Step, value: u8, file: &fs::File) {
 async fn live(steps: Vec<Step>) {
     let file = durable("f", &[letter(1); UNITS * UNIT]).await;
     // Sets of values, as bits: those that a unit may have, and those that it may have once all truncations are durable.
-    let (mut allowed, mut uncut, mut least) = ([0b10u64; UNITS], [0b10u64; UNITS], UNITS);
+    let mut allowed = [0b10u64; UNITS];
+    let mut uncut = [0b10u64; UNITS];
+    let mut least = UNITS;
     // The lengths from which a write has skipped to a later page. On ext4, a synced write into the rest of the page of
     // such a length does not extend the durable file, so it promises nothing for its bytes beyond that length.
     let mut gaps = Vec::new();
@@ -76,7 +79,8 @@ async fn live(steps: Vec<Step>) {
                 let end = gaps.map(|gap| gap / UNIT).fold(at + n, usize::min);
                 uncut[at..end.max(at)].fill(1 << value);
                 (end.max(at)..at + n).for_each(|unit| uncut[unit] |= 1 << value);
-                (allowed, least) = (uncut, least.max(end));
+                allowed = uncut;
+                least = least.max(end);
             }
             Step::Write { at, n, .. } => (at..at + n).for_each(|unit| uncut[unit] |= 1 << value),
             Step::SetLen(len) => {

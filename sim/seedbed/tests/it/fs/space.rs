@@ -45,7 +45,8 @@ fn a_full_disk_refuses_what_takes_another_sector_and_frees_at_once() {
     let main = async || {
         let old = File::create("old").await.unwrap();
         old.write_all_at(&[1; 2048], 0).await.unwrap();
-        let (file, new) = (File::create("f").await.unwrap(), File::create("new").await.unwrap());
+        let file = File::create("f").await.unwrap();
+        let new = File::create("new").await.unwrap();
         file.write_all_at(&[1; 700], 0).await.unwrap();
         fs::sync_dir("").await.unwrap();
         time::sleep(ms(100)).await;

@@ -84,7 +84,8 @@ impl Model {
         // A truncation writes zeros to the rest of its page, and a failed sync may drop any of those.
         let end = if self.cut.is_some() { (old / PAGE + 1) * PAGE } else { from + SECTOR };
         for byte in self.bytes.iter_mut().take(end).skip(old) {
-            (byte.depends, byte.is_dropped) = (depends, is_dropped);
+            byte.depends = depends;
+            byte.is_dropped = is_dropped;
         }
     }
 
@@ -147,7 +148,8 @@ async fn live(model: Rc<RefCell<Model>>, steps: Vec<Step>) {
             }
             Step::Sync(all) if !model.borrow().is_syncing => {
                 model.borrow_mut().is_syncing = true;
-                let (file, model) = (file.clone(), model.clone());
+                let file = file.clone();
+                let model = model.clone();
                 task::spawn(async move {
                     let synced = if all { file.sync_all().await } else { file.sync_data().await };
                     model.borrow_mut().synced(now, synced.is_ok());

@@ -172,7 +172,8 @@ fn a_failed_sync_drops_whole_units() {
         assert!(shown.chunks(8 * SECTOR).all(|page| page.iter().all(|byte| *byte == page[0])), "torn");
     };
     let found = on(4096, first).with_failing_syncs();
-    let (old, new) = ("A".repeat(8), "B".repeat(8));
+    let old = "A".repeat(8);
+    let new = "B".repeat(8);
     let all = [[&*old, &*old], [&*old, &*new], [&*new, &*old]].map(|pages| pages.concat());
     exactly(&found, &all.each_ref().map(|pages| &**pages));
 }

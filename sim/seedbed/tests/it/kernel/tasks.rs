@@ -157,7 +157,8 @@ fn a_task_can_be_aborted_by_another_and_by_itself() {
             assert_eq!(dropped.get(), 1);
 
             let own: Rc<RefCell<Option<task::JoinHandle<()>>>> = Rc::default();
-            let (mine, count) = (own.clone(), dropped.clone());
+            let mine = own.clone();
+            let count = dropped.clone();
             *own.borrow_mut() = Some(task::spawn(async move {
                 let _guard = OnDrop(|| count.set(count.get() + 1));
                 time::sleep(ms(1)).await;

@@ -41,7 +41,8 @@ fn time_has_nanosecond_resolution_and_no_minimum() {
 fn std_clocks_agree_to_the_nanosecond() {
     let run = simulate(1, |sim| {
         sim.node("a", || async {
-            let (std_instant, std_system) = (std::time::Instant::now(), std::time::SystemTime::now());
+            let std_instant = std::time::Instant::now();
+            let std_system = std::time::SystemTime::now();
             let ours = time::now();
             for i in 1..50 {
                 time::sleep(Duration::from_nanos(i * 12_345)).await;

@@ -48,7 +48,8 @@ impl Transcript {
     /// Starts the helpers, and runs the program to its end. The suite's directory is the working directory.
     fn of(suite: &Path, helpers: Vec<Program>, program: Program) -> Transcript {
         let lines = Arc::new(Mutex::new(Vec::new()));
-        let (sink, is_verbose) = (lines.clone(), !only().is_empty());
+        let sink = lines.clone();
+        let is_verbose = !only().is_empty();
         let recorder = Recorder::new(Box::new(move |record| {
             if is_verbose {
                 println!("{:>15} {}", seedbed::Stamp(record.at_ns), record.text);
@@ -100,7 +101,9 @@ fn judge(exceptions: &str, run: impl FnOnce(&Path, Vec<String>) -> BTreeMap<Stri
     let counting = on_host.lines().filter(|test| !has(&not_counted, test)).map(str::to_owned);
     let (not_run, tests): (Vec<String>, _) = counting.partition(|test| has(&endless, test));
 
-    let (mut passed, mut failed, mut surprises) = (0, not_run.len(), String::new());
+    let mut passed = 0;
+    let mut failed = not_run.len();
+    let mut surprises = String::new();
     for (test, outcome) in run(&suite, tests) {
         match outcome {
             Outcome::Passed if has(&failing, &test) => {
@@ -150,7 +153,8 @@ fn cpython_passes_its_tests() {
             let python = Program::new("/usr/bin/python3.11").arg("report.py").args(batch);
             let transcript =
                 Transcript::of(suite, Vec::new(), python.mount("/usr/lib/python3.11", "/usr/lib/python3.11"));
-            let (mut running, mut last_line) = (Some(first), "");
+            let mut running = Some(first);
+            let mut last_line = "";
             for line in transcript.lines.iter().filter(|line| !line.is_empty()) {
                 match line.strip_prefix("@ ").and_then(|line| line.split_once(' ')) {
                     Some(("start", test)) => running = Some(test.to_owned()),

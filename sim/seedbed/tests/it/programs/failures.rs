@@ -77,7 +77,8 @@ fn two_executables_of_one_name_are_an_error() {
 
 #[test]
 fn what_cannot_be_loaded_is_one_clear_error() {
-    let (directory, whole) = (tempfile::tempdir().unwrap(), std::fs::read(built("subject")).unwrap());
+    let directory = tempfile::tempdir().unwrap();
+    let whole = std::fs::read(built("subject")).unwrap();
     let patched = |at: usize, byte: u8| [&whole[..at], &[byte], &whole[at + 1..]].concat();
     let rows = [
         ("script", b"#!/no/sh\n".to_vec(), "is a script, and its interpreter /no/sh cannot be read"),

@@ -87,7 +87,8 @@ fn the_dynamic_linker_resolves_the_links_of_a_mount_on_the_node() {
 #[test]
 fn no_link_of_a_root_directory_leads_to_the_host() {
     let host = tempfile::tempdir().unwrap();
-    let (root, outside) = (host.path().join("root"), host.path().join("outside"));
+    let root = host.path().join("root");
+    let outside = host.path().join("outside");
     let within = format!("root{}/of-image", outside.display());
     let absolute = format!("->{}", outside.display());
     let files = [("outside/of-host", ""), (&within, ""), ("root/app", &absolute), ("root/up", "->../outside")];
@@ -241,7 +242,8 @@ fn changes_to_a_root_directory_are_on_the_disk_and_need_a_sync() {
     let change = "echo more >>/etc/app/one; rm /etc/app/two; mv /var/lib/app /var/lib/moved; echo new >/var/lib/new";
     let look = "cat /etc/app/* /var/lib/*/kept; ls /var/lib";
     let after_power_loss = |line: String, seed| {
-        let (change, look) = (in_root(&line), in_root(look));
+        let change = in_root(&line);
+        let look = in_root(look);
         let run = seedbed::simulate(seed, |sim| {
             let node = sim.node("a", std::future::pending);
             sim.wait(sim.spawn(node, output(change)), SECOND).unwrap();

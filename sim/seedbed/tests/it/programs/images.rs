@@ -35,7 +35,8 @@ impl System for Served {
 
 async fn ask(cx: &Client<Params>, op: Op, request: &[u8]) {
     time::sleep(SECOND / 10).await;
-    let (socket, call) = (UdpSocket::bind(1).unwrap(), cx.invoke(op.clone()));
+    let socket = UdpSocket::bind(1).unwrap();
+    let call = cx.invoke(op.clone());
     socket.send_to(request, node::lookup("server-0").unwrap().port(1));
     if let Ok(reply) = time::timeout(SECOND / 10, socket.recv_from()).await {
         let value = reply.payload[..].try_into().ok().map(i64::from_le_bytes);

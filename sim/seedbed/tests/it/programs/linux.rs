@@ -131,7 +131,8 @@ fn a_race_without_a_system_call_is_found_unless_the_policy_is_fifo() {
 
 #[test]
 fn a_preemption_is_recorded_with_its_place_and_changes_no_digest() {
-    let (program, (sink, records)) = (subject("race"), std::sync::mpsc::channel());
+    let program = subject("race");
+    let (sink, records) = std::sync::mpsc::channel();
     for seed in 0..10 {
         let sink = sink.clone();
         let recorder = Recorder::new(Box::new(move |record| sink.send(record.text).unwrap())).only([Kind::Preempt]);

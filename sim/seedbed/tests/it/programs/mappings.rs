@@ -127,7 +127,8 @@ fn two_programs_share_pages_futexes_and_record_locks_as_on_linux() {
     let directory = tempfile::tempdir().unwrap();
     let mut command = Command::new(built("subject"));
     command.arg("neighbour").current_dir(&directory).stdin(Stdio::piped()).stdout(Stdio::piped());
-    let (mut children, mut real) = ([0, 1].map(|_| command.spawn().unwrap()), Vec::new());
+    let mut children = [0, 1].map(|_| command.spawn().unwrap());
+    let mut real = Vec::new();
     let mut outputs = children.each_mut().map(|child| BufReader::new(child.stdout.take().unwrap()).lines());
     for (who, line) in DIALOGUE {
         if let Some(word) = line.split_whitespace().next() {
@@ -139,7 +140,8 @@ fn two_programs_share_pages_futexes_and_record_locks_as_on_linux() {
 
     let program = subject("neighbour");
     let dialogue = |program: Program| async {
-        let (mut children, mut heard) = ([program.clone().spawn(), program.spawn()], Vec::new());
+        let mut children = [program.clone().spawn(), program.spawn()];
+        let mut heard = Vec::new();
         for (who, line) in DIALOGUE {
             line.split_whitespace().take(1).for_each(|word| children[who].write_line(word));
             match line.ends_with('&') {

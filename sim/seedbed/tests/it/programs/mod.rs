@@ -39,7 +39,8 @@ pub(crate) fn subject(command: &str) -> Program {
 
 /// Runs a program to its end, and returns its lines and its exit code.
 pub(crate) async fn output(program: Program) -> (Vec<String>, i32) {
-    let (mut child, mut lines) = (program.spawn(), Vec::new());
+    let mut child = program.spawn();
+    let mut lines = Vec::new();
     while let Some(line) = child.next_line().await {
         lines.push(line);
     }

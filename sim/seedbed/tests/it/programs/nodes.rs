@@ -82,7 +82,8 @@ fn a_child_has_input_output_and_signals() {
     let program = subject("upper");
     let run = seedbed::simulate(1, |sim| {
         let job = sim.client("a", async move {
-            let (mut first, mut second) = (program.clone().spawn(), program.spawn());
+            let mut first = program.clone().spawn();
+            let mut second = program.spawn();
             first.write_line("one");
             second.write_line("two");
             let lines = [first.next_line().await, second.next_line().await];
@@ -118,12 +119,14 @@ fn a_crash_ends_a_program_whose_child_was_leaked() {
 
 #[test]
 fn a_client_notices_a_kill_at_once_and_a_loss_of_power_by_its_timeout() {
-    let (server, client) = (subject("echo"), subject("ask a:80"));
+    let server = subject("echo");
+    let client = subject("ask a:80");
     let faults: [(fn(_) -> _, _); 3] =
         [(Fault::Kill, r#""""#), (Fault::Crash, "WouldBlock"), (Fault::Isolate, "WouldBlock")];
     for (fault, answer) in faults {
         let run = printed(1, |sim| {
-            let (node, client) = (serve(sim, server.clone()), client.clone());
+            let node = serve(sim, server.clone());
+            let client = client.clone();
             sim.run_for(SECOND);
             let job = sim.client("b", async move {
                 let mut child = client.spawn();

@@ -73,9 +73,11 @@ fn ten_thousand_lost_calls_leave_nothing_behind() {
                 let server = server(sim, &executed);
                 let nobody = sim.node("nobody", || async {});
                 let (go, done): (Rc<Cell<bool>>, Rc<Cell<u64>>) = Default::default();
-                let (start, count) = (go.clone(), done.clone());
+                let start = go.clone();
+                let count = done.clone();
                 sim.node("client", move || {
-                    let (start, count) = (start.clone(), count.clone());
+                    let start = start.clone();
+                    let count = count.clone();
                     async move {
                         for number in 0..lost {
                             let answer = rpc::call::<Count>(nobody.port(1), &Request::Plain(number), ms(5)).await;
@@ -93,14 +95,17 @@ fn ten_thousand_lost_calls_leave_nothing_behind() {
                 while !go.get() {
                     sim.run_for(ms(1));
                 }
-                let (polls, tasks, from) = (sim.polls(), sim.live_tasks(), sim.now_ns());
+                let polls = sim.polls();
+                let tasks = sim.live_tasks();
+                let from = sim.now_ns();
                 sim.run_for(Duration::from_secs(10));
                 assert!(done.get() > 0);
                 (sim.polls() - polls, tasks, (done.get() - from).div_ceil(1_000_000))
             })
             .unwrap()
     };
-    let (few, many) = (after(1), after(10_000));
+    let few = after(1);
+    let many = after(10_000);
     assert_eq!((few.failures, many.failures), (vec![], vec![]));
     assert_eq!(few.value, many.value);
 }

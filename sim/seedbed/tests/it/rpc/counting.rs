@@ -78,9 +78,11 @@ where
             let executed = Executed::default();
             let server = server(sim, &executed);
             let result: Rc<Cell<Option<R>>> = Rc::default();
-            let (program, out) = (Rc::new(program), result.clone());
+            let program = Rc::new(program);
+            let out = result.clone();
             sim.node("client", move || {
-                let (program, out) = (program.clone(), out.clone());
+                let program = program.clone();
+                let out = out.clone();
                 async move {
                     time::sleep(ms(1)).await;
                     out.set(Some(program(server).await));

@@ -26,7 +26,8 @@ fn unavailability_has_a_bound() {
 #[test]
 fn a_minimum_of_availability_is_a_guarantee_and_another_minimum_is_not() {
     assert_eq!(isolating("server", "'during.cut' = 3").outcome, Outcome::Fail);
-    let (few, many) = (isolating("server", "ops_ok = 100000"), isolating("server", "ops_ok = { max = 1 }"));
+    let few = isolating("server", "ops_ok = 100000");
+    let many = isolating("server", "ops_ok = { max = 1 }");
     assert_eq!((few.outcome, many.outcome), (Outcome::Unknown, Outcome::Fail));
     assert_eq!(signature(&few), signature(&many));
     assert_ne!(few.failure.unwrap().identity, many.failure.unwrap().identity, "a sweep keeps them apart");

@@ -70,7 +70,8 @@ async fn run_node(me: u16, seen: Rc<RefCell<Seen>>) {
     fs::sync_dir("").await.unwrap();
     fs::File::create("unsynced").await.unwrap();
     let socket = Rc::new(UdpSocket::bind(1).unwrap());
-    let (ear, heard) = (socket.clone(), seen.clone());
+    let ear = socket.clone();
+    let heard = seen.clone();
     task::spawn(async move {
         loop {
             let datagram = ear.recv_from().await;
@@ -228,7 +229,8 @@ fn link(set: LinkPatch) -> Resolved {
 }
 
 fn table() -> Vec<Row> {
-    let (a, b) = (|| nodes(&[A]), || nodes(&[B]));
+    let a = || nodes(&[A]);
+    let b = || nodes(&[B]);
     let patch = LinkPatch::default();
     let all_of_a = "a>b a>c b>a c>a";
     let drop = InFlight::Drop;
@@ -456,10 +458,12 @@ fn what_is_under_way_when_a_partition_begins_is_dropped_or_delivered_as_it_says(
                 .map(|(number, _)| number)
                 .collect::<Vec<u64>>()
             };
-            let (dropped, delivered) = (got(InFlight::Drop), got(InFlight::Deliver));
+            let dropped = got(InFlight::Drop);
+            let delivered = got(InFlight::Deliver);
             // Sent after about 50 - 30 ms was in progress at 50 ms; sent from about 50 ms on met the cut.
             let missing = |got: &[u64]| (0..100).filter(|number| !got.contains(number)).collect::<Vec<u64>>();
-            let (first, last) = (missing(&dropped)[0], missing(&dropped).len() as u64);
+            let first = missing(&dropped)[0];
+            let last = missing(&dropped).len() as u64;
             assert!((18..=21).contains(&first), "{lasts}: first missing is {first}");
             assert!((48..=51).contains(&missing(&delivered)[0]), "{lasts}: {:?}", missing(&delivered));
             let extra = last - missing(&delivered).len() as u64;
@@ -473,7 +477,8 @@ fn faults_that_overlap_are_undone_one_by_one() {
     simulate(1, |sim| {
         let world = World::new(sim);
         let cut = || Fault::Partition { groups: vec![nodes(&[A]), nodes(&[B])], in_flight: InFlight::Drop };
-        let (first, second) = (sim.inject(cut()), sim.inject(Fault::Isolate(nodes(&[A]))));
+        let first = sim.inject(cut());
+        let second = sim.inject(Fault::Isolate(nodes(&[A])));
         drop(first);
         assert_eq!(silence(&world), "a>b a>c b>a c>a");
         let third = sim.inject(cut());
@@ -484,14 +489,16 @@ fn faults_that_overlap_are_undone_one_by_one() {
 
         let clock =
             |ms: i64| Fault::Clock { nodes: nodes(&[A]), offset: Offset::from_nanos(ms * 1_000_000), drift_ppm: 0 };
-        let (first, second) = (sim.inject(clock(2_000)), sim.inject(clock(500)));
+        let first = sim.inject(clock(2_000));
+        let second = sim.inject(clock(500));
         assert_eq!(skew(&world), "2.5");
         drop(first);
         assert_eq!(skew(&world), "0.5");
         drop(second);
 
         let clog = || Fault::Clog { from: nodes(&[A]), to: nodes(&[B]) };
-        let (first, second) = (sim.inject(clog()), sim.inject(clog()));
+        let first = sim.inject(clog());
+        let second = sim.inject(clog());
         drop(first);
         assert_eq!(silence(&world), "a>b");
         drop(second);

@@ -262,7 +262,8 @@ fn so_has_one_with_planted_bugs_and_failpoints() {
 #[test]
 fn in_an_edited_file_each_fault_fires_at_its_time_or_at_its_next_match() {
     let scenario = scenario("", "", RULES);
-    let (mut exactly, mut late) = (0, 0);
+    let mut exactly = 0;
+    let mut late = 0;
     for seed in seeds::sample(1, 8) {
         let report = run(&scenario, seed, RunOptions::default().freeze(true));
         assert_eq!(report.failure, None);

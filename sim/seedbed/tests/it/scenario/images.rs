@@ -87,7 +87,8 @@ fn run(tables: &str, bugs: &[&str]) -> Report {
 
 #[test]
 fn images_of_a_correct_system_pass_and_leave_the_run_unchanged() {
-    let (without, all) = (run("", &[]), run(IMAGES, &[]));
+    let without = run("", &[]);
+    let all = run(IMAGES, &[]);
     assert_eq!((&all.failure, all.virtual_ns, &all.metrics), (&None, without.virtual_ns, &without.metrics));
     let changes = without.counters["disk.ops"];
     assert_eq!((all.counters["crash_states.opened"], all.counters["crash_states.of_recovery"]), (changes, changes));

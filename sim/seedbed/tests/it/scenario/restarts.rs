@@ -30,7 +30,8 @@ fn a_correct_server_passes_on_all_states_and_the_report_is_of_the_first_executio
     let on_image = || _ = CALLS.fetch_add(1, Ordering::Relaxed);
     let more = "enumerate = 100\n[expect.run]\nops_ok = 4\n'crash_states.complete' = 1";
     let report = run_with("nothing", more, RunOptions::default().on_progress(on_image));
-    let ([states, ..], opened) = (enumerated(&report), report.counters["crash_states.opened"]);
+    let [states, ..] = enumerated(&report);
+    let opened = report.counters["crash_states.opened"];
     assert_eq!((&report.failure, &report.faults, enumerated(&report)), (&None, &vec![], [states, 0, 1]));
     assert!(states > 10 && opened > states && opened == CALLS.load(Ordering::Relaxed), "{states} {opened}");
     assert_eq!(enumerated(&run("nothing", "enumerate = 10")), [10, 1, 0]);

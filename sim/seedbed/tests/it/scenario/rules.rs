@@ -85,7 +85,8 @@ fn a_client_that_went_down_works_again_where_the_workload_says_so() {
         assert_eq!(run(&frozen, 7, RunOptions::default()).world, report.world, "frozen");
         (report.counters["client.lost"], report.counters.get("client.restarted").copied(), report.counters["ops_ok"])
     };
-    let ((lost, _, few), (all_lost, restarted, many)) = (ops(false), ops(true));
+    let (lost, _, few) = ops(false);
+    let (all_lost, restarted, many) = ops(true);
     assert_eq!((lost, all_lost, restarted), (1, 2, Some(2)));
     assert!(many > 2 * few, "{many} {few}");
 }
@@ -187,7 +188,8 @@ fn one_of_is_drawn_each_time_by_weight() {
     let rule = "[[fault]]\nevery = \"10ms\"\nfor = \"1ms\"\ndo = { one_of = [\n{ weight = 3, pause = \"client-1\" },\n\
                 { clog = { from = \"client-1\", to = \"server-0\" } },\n{ weight = 0, isolate = \"server-0\" },\n] }";
     let report = passed(rule, 1);
-    let (pauses, clogs) = (report.counters["pause"], report.counters["clog"]);
+    let pauses = report.counters["pause"];
+    let clogs = report.counters["clog"];
     assert!(pauses + clogs >= 299 && (200..=250).contains(&pauses), "{pauses} and {clogs}");
     assert_eq!(report.counters.get("isolate"), None);
 }

@@ -58,7 +58,8 @@ impl System for Store {
 }
 
 async fn serve(params: Rc<Params>) {
-    let (mut calls, forgets) = (rpc::Server::<Store>::bind(1).unwrap(), params.forgets);
+    let mut calls = rpc::Server::<Store>::bind(1).unwrap();
+    let forgets = params.forgets;
     let mut register = None;
     for value in (1..=3).filter(|_| forgets != Forgets::Recovery) {
         if fs::read(value.to_string()).await.is_ok_and(|bytes| bytes == b"complete") {
@@ -94,7 +95,8 @@ async fn save(value: i64, forgets: Forgets) {
 }
 
 async fn operate(cx: &Client<Params>, op: Op) -> bool {
-    let (server, call) = (node::lookup("server-0").unwrap().port(1), cx.invoke(op.clone()));
+    let server = node::lookup("server-0").unwrap().port(1);
+    let call = cx.invoke(op.clone());
     let reply = rpc::call::<Store>(server, &op, Duration::from_millis(200)).await;
     let is_ok = reply.map(|ret| call.ok(ret)).is_ok();
     time::sleep(Duration::from_millis(10)).await;

@@ -150,7 +150,8 @@ fn only(key: &str, value: &str) -> String {
 }
 
 fn plans(system: &str, swarm: &str) -> Vec<Plan> {
-    let (scenario, description) = (Scenario::parse("idle.toml", &text(system, swarm)).unwrap(), Idle.description());
+    let scenario = Scenario::parse("idle.toml", &text(system, swarm)).unwrap();
+    let description = Idle.description();
     (0..200).map(|seed| scenario.plan_for(&Idle, &description, seed).unwrap()).collect()
 }
 
@@ -330,7 +331,8 @@ fn a_restarted_client_goes_on_as_another_process() {
 
 #[test]
 fn some_runs_have_no_faults_and_all_durations_follow_the_timeout() {
-    let (usual, slow) = (plans("", "actions = []"), plans("", "actions = []\ntimeout = '3s'"));
+    let usual = plans("", "actions = []");
+    let slow = plans("", "actions = []\ntimeout = '3s'");
     assert!((5..30).contains(&usual.iter().filter(|plan| plan.faults.is_empty()).count()));
     assert!(usual.iter().zip(&slow).all(|(usual, slow)| 3 * usual.run.main.nanos() == slow.run.main.nanos()));
     let workloads = plans("", "[[workload]]\nname.one_of = ['read', 'other']")

@@ -136,7 +136,8 @@ impl System for Gauges {
 }
 
 async fn gauge(params: Rc<Params>) {
-    let (run, me) = (params.run, node::this().index() as u16);
+    let run = params.run;
+    let me = node::this().index() as u16;
     let mut found = fs::read_dir("").await.unwrap();
     found.retain(|name| name != "used");
     found.sort();
@@ -303,8 +304,10 @@ fn skew(window: &Window) -> String {
 /// How much faster than time gauge 0's monotonic clock goes, in percent.
 fn rate(window: &Window) -> String {
     let ticks = window.ticks(0);
-    let ((from, first), (to, last)) = (ticks[0], ticks[ticks.len() - 1]);
-    let (shown, passed) = (last.monotonic - first.monotonic, to - from);
+    let (from, first) = ticks[0];
+    let (to, last) = ticks[ticks.len() - 1];
+    let shown = last.monotonic - first.monotonic;
+    let passed = to - from;
     (((shown * 100 + passed / 2) / passed) as i64 - 100).to_string()
 }
 

@@ -315,7 +315,8 @@ fn clients_that_make_no_progress_say_what_they_tried_and_who_answered() {
 #[test]
 fn a_supervisor_starts_what_panics_again_if_the_scenario_says_so() {
     let restarts = ", panics = \"restart\"";
-    let (fails, goes_on) = (run("server panics once", MAIN), run_with("server panics once", restarts, MAIN));
+    let fails = run("server panics once", MAIN);
+    let goes_on = run_with("server panics once", restarts, MAIN);
     assert!(fails.failure.unwrap().signature.ends_with(":in its first incarnation"));
     assert_eq!((goes_on.failure, goes_on.counters["panic.restarted"]), (None, 1));
     // The run continues: an invariant fails at the third incarnation.
@@ -404,7 +405,8 @@ fn a_run_needs_a_write_and_a_read_if_its_clients_try_them() {
     async fn work(cx: Client<Params>, _: seedbed::NoArgs) {
         while cx.running() {
             for op in [RegisterOp::Read, RegisterOp::Write { value: 1 }, RegisterOp::Cas { expected: 1, new: 2 }] {
-                let (is_refused, call) = (cx.params.defect.contains(op.kind()), cx.invoke(op));
+                let is_refused = cx.params.defect.contains(op.kind());
+                let call = cx.invoke(op);
                 if is_refused {
                     call.note_error("not today");
                     call.fail();

@@ -61,7 +61,8 @@ async fn server(params: Rc<Params>) {
 }
 
 async fn access(is_write: bool) {
-    let (server, op) = (node::lookup("server-0").unwrap().port(1), Access { is_write });
+    let server = node::lookup("server-0").unwrap().port(1);
+    let op = Access { is_write };
     let call = seedbed::history::invoke(op.clone());
     let reply = rpc::call::<Store>(server, &op, Duration::from_millis(20)).await;
     call.end_with(if matches!(reply, Ok(true)) { Ok(()) } else { Err(OpError::Unknown) });

@@ -45,7 +45,9 @@ fn a_round_trip_is_two_segments() {
 #[test]
 fn the_seed_makes_reads_and_writes_short_unless_the_schedule_is_fifo() {
     let count_short = async |mut stream: TcpStream| {
-        let (mut reads, mut writes, mut buffer) = (0, 0, [0; 8000]);
+        let mut reads = 0;
+        let mut writes = 0;
+        let mut buffer = [0; 8000];
         for len in [100, 8000].repeat(200) {
             let written = stream.write(&buffer[..len]).await.unwrap();
             stream.write_all(&buffer[written..len]).await.unwrap();
@@ -113,7 +115,8 @@ fn without_nodelay_a_second_small_write_waits() {
             let job = sim.client("node", async move {
                 let listener = TcpListener::bind(80).unwrap();
                 let mut client = TcpStream::connect(listener.local_addr()).await.unwrap();
-                let (mut server, began) = (listener.accept().await.unwrap().0, time::now());
+                let mut server = listener.accept().await.unwrap().0;
+                let began = time::now();
                 client.set_nodelay(nodelay).unwrap();
                 for _ in 0..3 {
                     client.write_u8(1).await.and(client.write_u8(2).await).unwrap();

@@ -38,7 +38,8 @@ async fn write_in_pieces(mut to: impl AsyncWrite + Unpin, mut bytes: &[u8]) -> i
 }
 
 async fn read_in_pieces(mut from: impl AsyncRead + Unpin) -> io::Result<Vec<u8>> {
-    let (mut bytes, mut piece) = (Vec::new(), vec![0; 1 << 17]);
+    let mut bytes = Vec::new();
+    let mut piece = vec![0; 1 << 17];
     loop {
         match from.read(&mut piece[..some_length()]).await? {
             0 => return Ok(bytes),

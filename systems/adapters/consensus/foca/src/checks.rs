@@ -128,7 +128,8 @@ mod tests {
     const NEW: Id = Id { generation: 2, ..OLD };
 
     fn view(changes: &[Change], active: Id) -> Result<View, String> {
-        let (mut view, event) = (View::default(), Changed { changes: changes.into(), active: [active].into() });
+        let mut view = View::default();
+        let event = Changed { changes: changes.into(), active: [active].into() };
         view.change(OWN.node, &event).map(|()| view).map_err(|found| found.about)
     }
 

@@ -16,7 +16,8 @@ pub type Foca = foca::Foca<Id, PostcardCodec, SmallRng, Broadcasts>;
 /// The crate's settings for a local network, ten times as fast, with less gossip and more announcements.
 pub fn start(id: Id, params: &Params) -> Foca {
     let mut config = Config::new_lan(params.members.try_into().expect("the schema bounds it"));
-    (config.probe_period, config.probe_rtt) = (PERIOD, PERIOD / 3);
+    config.probe_period = PERIOD;
+    config.probe_rtt = PERIOD / 3;
     config.suspect_to_down_after = PERIOD * params.suspect_periods;
     config.max_packet_size = params.packet.try_into().expect("the schema bounds it");
     config.num_indirect_probes = params.helpers.try_into().expect("the schema bounds it");
@@ -96,7 +97,8 @@ impl BroadcastHandler<Id> for Broadcasts {
 
 /// Each byte of the padding repeats the length of the broadcast, so that a receiver notices a wrong boundary.
 pub fn publish(foca: &mut Foca, params: &Params) -> Result<(), foca::Error> {
-    let (topic, version) = (seedbed::rand::below(3) as u8, seedbed::time::now().as_nanos());
+    let topic = seedbed::rand::below(3) as u8;
+    let version = seedbed::time::now().as_nanos();
     let mut data = [&[topic][..], &version.to_be_bytes()].concat();
     if params.padding > 0 {
         let length = (HEAD + seedbed::rand::between(0, params.padding) as usize).min(params.packet);

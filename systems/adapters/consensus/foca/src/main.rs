@@ -118,7 +118,9 @@ fn kind(packet: &[u8]) -> &'static str {
 async fn member(params: Rc<Params>) {
     let first = Id { node: node::this(), generation: node::incarnation() * GENERATIONS };
     let others: Vec<_> = node::of_role("member").into_iter().filter(|node| *node != first.node).collect();
-    let (mut foca, mut out, mut active) = (glue::start(first, &params), Outbox::default(), BTreeSet::new());
+    let mut foca = glue::start(first, &params);
+    let mut out = Outbox::default();
+    let mut active = BTreeSet::new();
     let socket = UdpSocket::bind(GOSSIP).expect("the port is free");
     let mut calls = rpc::Server::<Swim>::bind(CALLS).expect("the port is free");
     let mut announcements = time::interval(PERIOD * 5);

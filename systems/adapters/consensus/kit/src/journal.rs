@@ -47,7 +47,8 @@ fn encode<R: Serialize>(start: usize, records: impl IntoIterator<Item = R>) -> V
 
 /// The intact records at the beginning, and their length in bytes.
 fn decode<R: DeserializeOwned>(bytes: &[u8]) -> (Vec<R>, usize) {
-    let (mut records, mut left) = (Vec::new(), bytes);
+    let mut records = Vec::new();
+    let mut left = bytes;
     while let Some((length, rest)) = left.split_first_chunk()
         && let Some((sum, rest)) = rest.split_first_chunk()
         && let Some((body, rest)) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)
@@ -71,7 +72,8 @@ mod tests {
 
     #[test]
     fn a_torn_record_ends_the_journal() {
-        let (bytes, each) = (encode(0, [1u8, 2, 3]), encode(0, [1u8]).len());
+        let bytes = encode(0, [1u8, 2, 3]);
+        let each = encode(0, [1u8]).len();
         assert_eq!(decode(&[&bytes[..], &[0; 16]].concat()), (vec![1u8, 2, 3], bytes.len()));
         assert_eq!(decode(&bytes.repeat(2)), (vec![1u8, 2, 3], bytes.len()));
         for at in each..2 * each {

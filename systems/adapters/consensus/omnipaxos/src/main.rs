@@ -101,7 +101,9 @@ impl Server {
             Record::Writes(writes) => writes.into_iter().for_each(|write| self.store.0.borrow_mut().apply(write)),
             Record::Learned(commands) => self.log.extend(commands),
             Record::Epoch(epoch) => {
-                (self.log, self.store, self.paxos) = (epoch.before.clone(), Store::default(), None);
+                self.log = epoch.before.clone();
+                self.store = Store::default();
+                self.paxos = None;
                 self.epoch = epoch;
             }
         }
@@ -119,7 +121,8 @@ impl Server {
     }
 
     fn collect_messages(&mut self) {
-        let (epoch, mut outgoing) = (self.epoch.cluster.configuration_id, Vec::new());
+        let epoch = self.epoch.cluster.configuration_id;
+        let mut outgoing = Vec::new();
         self.paxos.iter_mut().for_each(|paxos| paxos.take_outgoing_messages(&mut outgoing));
         self.messages
             .extend(outgoing.into_iter().map(|message| (message.get_receiver(), Message::Paxos(epoch, message))));
@@ -151,7 +154,8 @@ impl Server {
     }
 
     fn dispatch(&mut self, input: Input<Message>) {
-        let (epoch, config) = (self.epoch.cluster.configuration_id, &self.params.config);
+        let epoch = self.epoch.cluster.configuration_id;
+        let config = &self.params.config;
         let is_member = |id| self.epoch.cluster.nodes.contains(&id);
         match (input, &mut self.paxos) {
             (Input::Message(from, Message::Paxos(theirs, _) | Message::Poll(theirs)), _) if theirs < epoch => {
@@ -186,13 +190,16 @@ impl Server {
         let start = if paxos.get_compacted_idx() == self.read.0 { self.read.1 } else { 0 };
         let Some(entries) = paxos.read_decided_suffix(start) else { return };
         self.read = (paxos.get_compacted_idx(), paxos.get_decided_idx());
-        let (mut from, mut commands, mut next) = (self.epoch.before.len() + start, Vec::new(), None);
+        let mut from = self.epoch.before.len() + start;
+        let mut commands = Vec::new();
+        let mut next = None;
         for entry in entries {
             match entry {
                 LogEntry::Decided(Entry(command)) => commands.push(command),
                 LogEntry::Trimmed(index) => from += index,
                 LogEntry::Snapshotted(entry) => {
-                    let (has, covers) = (entry.snapshot.0.len(), entry.trimmed_idx);
+                    let has = entry.snapshot.0.len();
+                    let covers = entry.trimmed_idx;
                     always!(
                         has == covers,
                         "omnipaxos.snapshot-is-complete",
@@ -217,7 +224,8 @@ impl Server {
     }
 
     fn state(&self) -> State {
-        let (epoch, base) = (self.epoch.cluster.configuration_id.into(), self.epoch.before.len() as u64);
+        let epoch = self.epoch.cluster.configuration_id.into();
+        let base = self.epoch.before.len() as u64;
         let round = |ballot: Ballot| (epoch, ballot.n.into(), ballot.pid);
         let paxos = self.paxos.as_ref();
         let promise = paxos.map(OmniPaxos::get_promise).unwrap_or_default();
@@ -273,13 +281,17 @@ impl Replica for Server {
         if starting || (self.records.is_empty() && self.messages.is_empty()) {
             return None;
         }
-        let (records, messages, decided) = (take(&mut self.records), take(&mut self.messages), take(&mut self.decided));
+        let records = take(&mut self.records);
+        let messages = take(&mut self.messages);
+        let decided = take(&mut self.decided);
         Some(Step { early: Vec::new(), records, messages, decided, reads: Vec::new(), state: self.state() })
     }
 
     fn contents(&self, from: u64) -> Option<[Contents; 2]> {
-        let (paxos, base) = (self.paxos.as_ref()?, self.epoch.before.len());
-        let (State { promise, vote, accepted, decided, compacted, .. }, memory) = (self.state(), self.store.0.borrow());
+        let paxos = self.paxos.as_ref()?;
+        let base = self.epoch.before.len();
+        let State { promise, vote, accepted, decided, compacted, .. } = self.state();
+        let memory = self.store.0.borrow();
         let from = (from.max(compacted) as usize).saturating_sub(base);
         let read = (from < paxos.get_accepted_idx()).then(|| paxos.read_entries(from..)).flatten();
         let entries = read.into_iter().flatten().filter_map(|entry| match entry {

@@ -112,7 +112,8 @@ pub struct Store(pub Rc<RefCell<Memory>>);
 
 impl Store {
     fn write(&self, writes: impl IntoIterator<Item = Write>) -> StorageResult<()> {
-        let (mut memory, writes) = (self.0.borrow_mut(), Vec::from_iter(writes));
+        let mut memory = self.0.borrow_mut();
+        let writes = Vec::from_iter(writes);
         writes.iter().for_each(|write| memory.apply(write.clone()));
         memory.unsaved.push(writes);
         Ok(())

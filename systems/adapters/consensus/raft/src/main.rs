@@ -131,7 +131,8 @@ impl Server {
     }
 
     fn state(&self) -> State {
-        let (raft, log) = (&self.node.raft, &self.node.raft.raft_log);
+        let raft = &self.node.raft;
+        let log = &self.node.raft.raft_log;
         State {
             promise: (0, raft.term, 0),
             vote: raft.vote,
@@ -152,7 +153,8 @@ impl Replica for Server {
     type Record = Vec<Write>;
 
     fn start(id: ServerId, params: Rc<Params<Config>>, records: Vec<Vec<Write>>) -> Server {
-        let (config, mut store) = (params.config.clone(), Store::default());
+        let config = params.config.clone();
+        let mut store = Store::default();
         store.members.voters = (1..=params.servers).collect();
         records.iter().flatten().for_each(|write| store.apply(write));
         let settings = raft::Config {
@@ -202,7 +204,8 @@ impl Replica for Server {
 
     fn step(&mut self) -> Option<Step<Proto<Message>, Vec<Write>>> {
         let mut ready = self.node.has_ready().then(|| self.node.ready())?;
-        let (state, mut writes) = (self.state(), Vec::new());
+        let state = self.state();
+        let mut writes = Vec::new();
         if !ready.snapshot().is_empty() {
             reachable!("raft.installed-snapshot");
             writes.push(Write::Install(Proto(ready.snapshot().clone())));
@@ -213,7 +216,8 @@ impl Replica for Server {
         writes.extend(ready.take_entries().into_iter().map(|entry| Write::Append(Proto(entry))));
         writes.extend(ready.hs().map(|hard| Write::Hard(Proto(hard.clone()))));
         writes.iter().for_each(|write| self.node.mut_store().apply(write));
-        let (early, messages) = (self.address(ready.take_messages()), self.address(ready.take_persisted_messages()));
+        let early = self.address(ready.take_messages());
+        let messages = self.address(ready.take_persisted_messages());
         let reads = ready.read_states().iter().map(|read| (decode(&read.request_ctx), read.index)).collect();
         let committed = ready.take_committed_entries();
         self.node.advance_append_async(ready);
@@ -231,13 +235,16 @@ impl Replica for Server {
         if self.node.has_ready() {
             return None;
         }
-        let (raft, store, State { promise, vote, accepted, decided, compacted, .. }) =
-            (&self.node.raft, self.node.store(), self.state());
+        let raft = &self.node.raft;
+        let store = self.node.store();
+        let State { promise, vote, accepted, decided, compacted, .. } = self.state();
         let commands = |entries: Vec<Entry>| entries.iter().map(command_of).collect();
         let entries = raft.raft_log.entries(from.max(compacted) + 1, None, GetEntriesContext::empty(false));
-        let (entries, members) = (commands(entries.unwrap_or_default()), sets(raft.prs().conf().to_conf_state()));
+        let entries = commands(entries.unwrap_or_default());
+        let members = sets(raft.prs().conf().to_conf_state());
         let held = Contents { promise, vote, accepted, decided, compacted, entries, members };
-        let (first, last) = (store.first_index().ok()?, store.last_index().ok()?);
+        let first = store.first_index().ok()?;
+        let last = store.last_index().ok()?;
         let entries = store.entries(first.max(from.min(last) + 1), last + 1, None, GetEntriesContext::empty(false));
         let stored = Contents {
             promise: (0, store.hard.term, 0),

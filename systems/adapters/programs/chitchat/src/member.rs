@@ -155,7 +155,8 @@ pub async fn serve(id: usize) -> std::io::Result<()> {
     let handle = chitchat::spawn_chitchat(config(id, &members), vec![], &UdpTransport).await.unwrap();
     let chat = &*Box::leak(Box::new(handle.chitchat()));
     let _listener = {
-        let (chat, mut heard) = (chat.lock().await, HEARD.lock().unwrap());
+        let chat = chat.lock().await;
+        let mut heard = HEARD.lock().unwrap();
         // Gossip may have come before the subscription.
         for (member, state) in summary(chat.node_states()) {
             heard.extend(state.items.into_iter().map(|(key, item)| ((member.clone(), key), item.value)));

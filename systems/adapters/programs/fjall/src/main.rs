@@ -156,7 +156,8 @@ impl Fjall {
 
     /// Empties the writer's spare keyspace, and moves its values there.
     fn relocate(&self, writer: u64, is_second: bool, deletes: bool) -> Result {
-        let (old, name) = (self.keyspace(&home(writer, is_second))?, home(writer, !is_second));
+        let old = self.keyspace(&home(writer, is_second))?;
+        let name = home(writer, !is_second);
         // The last move must be durable before its source is destroyed.
         self.database.persist(PersistMode::SyncAll)?;
         if deletes {
@@ -165,7 +166,8 @@ impl Fjall {
         } else {
             self.keyspace(&name)?.clear()?;
         }
-        let (new, mut batch) = (self.keyspace(&name)?, self.database.batch());
+        let new = self.keyspace(&name)?;
+        let mut batch = self.database.batch();
         for entry in old.iter() {
             let (key, value) = entry.into_inner()?;
             batch.insert(&new, key, value);
@@ -217,10 +219,12 @@ impl Engine for Fjall {
 
     fn snapshot(&self, writer: Option<u64>) -> Result<impl Snapshot> {
         let _handles = self.handles.read().unwrap();
-        let (snapshot, mut parts) = (self.database.snapshot(), Vec::new());
+        let snapshot = self.database.snapshot();
+        let mut parts = Vec::new();
         for writer in writer.map_or(0..WRITERS, |writer| writer..writer + 1) {
             let name = home(writer, snapshot.contains_key(&self.shared, flag(writer))?);
-            let (first, end) = (writer * STRIDE, (writer + 1) * STRIDE);
+            let first = writer * STRIDE;
+            let end = (writer + 1) * STRIDE;
             let split = if self.is_shared(COUNTER) { first + COUNTER } else { end };
             if self.database.keyspace_exists(&name) {
                 parts.push((first..split, self.keyspace(&name)?));
@@ -237,7 +241,8 @@ impl Engine for Fjall {
         let is_second = self.shared.contains_key(flag(writer))?;
         let name = home(writer, is_second);
         let own = self.keyspace(&name)?;
-        let (either, key) = (if choice >> 32 & 1 == 0 { &own } else { &self.shared }, writer * STRIDE + (choice >> 61));
+        let either = if choice >> 32 & 1 == 0 { &own } else { &self.shared };
+        let key = writer * STRIDE + (choice >> 61);
         match chore {
             Chore::Flush => _ = either.rotate_memtable()?,
             Chore::MajorCompaction => either.major_compact()?,
@@ -252,10 +257,8 @@ impl Engine for Fjall {
             Chore::Clear | Chore::Delete => self.relocate(writer, is_second, matches!(chore, Chore::Delete))?,
             Chore::Ballast => {
                 let options = || fjall::KeyspaceCreateOptions::default().max_memtable_size(u64::MAX);
-                let (ballast, value) = (
-                    self.database.keyspace(&format!("ballast-{writer}"), options)?,
-                    fjall::Slice::from(vec![0; 1 << 20]),
-                );
+                let ballast = self.database.keyspace(&format!("ballast-{writer}"), options)?;
+                let value = fjall::Slice::from(vec![0; 1 << 20]);
                 (0..62).try_for_each(|_| ballast.insert("key", value.clone()))?;
                 self.database.delete_keyspace(ballast)?;
             }

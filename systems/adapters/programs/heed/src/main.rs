@@ -80,7 +80,8 @@ impl Engine for Database {
                 Ok(entries.iter().try_for_each(|(key, value)| self.table.put(transaction, key, value))?)
             }),
             1 => {
-                let (path, gate) = (format!("{}.copy-{writer}", self.path), self.gate.read());
+                let path = format!("{}.copy-{writer}", self.path);
+                let gate = self.gate.read();
                 let option = if choice & 8 == 0 { CompactionOption::Enabled } else { CompactionOption::Disabled };
                 self.env.copy_to_path(&path, option)?;
                 drop(gate);

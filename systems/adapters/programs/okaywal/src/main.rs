@@ -50,7 +50,8 @@ impl Engine for Log {
             file.write_all(b"okw\0\0")?;
             file.sync_data()?;
         }
-        let (store, mut saved) = (format!("{path}.store"), Chunks::default());
+        let store = format!("{path}.store");
+        let mut saved = Chunks::default();
         if fs::exists(&store)? {
             Batch::apply(&fs::read(&store)?, &mut saved.0)?;
         }

@@ -146,7 +146,8 @@ impl RaftLogStorage<Types> for Wal {
 
 /// Snapshots up to the same entry have the same bytes, so they may share an id.
 fn snapshot(contents: Contents) -> Snapshot<Types> {
-    let (snapshot, snapshot_id) = (Box::new(Cursor::new(json(&contents).into())), json(contents.applied));
+    let snapshot = Box::new(Cursor::new(json(&contents).into()));
+    let snapshot_id = json(contents.applied);
     Snapshot {
         meta: SnapshotMeta { last_log_id: contents.applied, last_membership: contents.members, snapshot_id },
         snapshot,

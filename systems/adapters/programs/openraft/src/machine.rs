@@ -43,7 +43,8 @@ pub struct Builder(pub Machine, pub Contents);
 impl Machine {
     pub fn open() -> io::Result<Machine> {
         let saved = if fs::exists("machine")? { serde_json::from_slice(&fs::read("machine")?)? } else { None };
-        let (durable, live) = (setting("durable_machine", false), Option::clone(&saved).unwrap_or_default());
+        let durable = setting("durable_machine", false);
+        let live = Option::clone(&saved).unwrap_or_default();
         Ok(Machine { live: Arc::new(Mutex::new(live)), snapshot: Arc::new(saved.filter(|_| !durable).into()), durable })
     }
 
@@ -61,7 +62,8 @@ impl Machine {
 
     pub async fn execute(&self, entry: Entry) -> io::Result<()> {
         let mut contents = self.contents();
-        (contents.applied, contents.digest) = (Some(entry.log_id), hash((contents.digest, json(&entry))));
+        contents.applied = Some(entry.log_id);
+        contents.digest = hash((contents.digest, json(&entry)));
         match entry.payload {
             EntryPayload::Blank => {}
             EntryPayload::Normal(command) => {

@@ -40,7 +40,8 @@ impl Node {
     }
 
     async fn call(&self, call: Call) -> Reply {
-        let (raft, trigger) = (&self.raft, self.raft.trigger());
+        let raft = &self.raft;
+        let trigger = self.raft.trigger();
         if !matches!(call, Call::Write(_) | Call::Get(..) | Call::ReadIndex) {
             println!("asked {}", json(&call));
         }
@@ -86,7 +87,8 @@ impl Node {
                 let leader = self.raft.current_leader().await.ok_or(Failure::Refused(None))?;
                 let mut leader = Peer::new(&self.servers[leader as usize]);
                 let index = leader.call::<Reply>(Request::<()>::Client(Call::ReadIndex), PATIENCE).await;
-                let (index, wait) = (index.map_err(unknown)??.parse().ok(), self.raft.wait(Some(PATIENCE)));
+                let index = index.map_err(unknown)??.parse().ok();
+                let wait = self.raft.wait(Some(PATIENCE));
                 wait.applied_index_at_least(index, "read").await.map(drop).map_err(unknown)
             }
         }
@@ -94,7 +96,8 @@ impl Node {
 
     /// Logs each change of the role, until openraft stops.
     async fn watch(&self) -> io::Result<()> {
-        let (wait, mut last) = (self.raft.wait(None), None);
+        let wait = self.raft.wait(None);
+        let mut last = None;
         while let Ok(now) = wait.metrics(|now| Some((now.state, now.current_term)) != last, "role").await
             && now.state != ServerState::Shutdown
         {
@@ -116,7 +119,8 @@ fn config() -> io::Result<Config> {
 
 pub async fn serve(id: u64) -> io::Result<()> {
     let servers = wire::addresses();
-    let (wal, machine) = (wal::Wal::open()?, Machine::open()?);
+    let wal = wal::Wal::open()?;
+    let machine = Machine::open()?;
     let raft = api::Raft::new(id, Arc::new(config()?), Network(servers.clone()), wal, machine.clone()).await;
     let node = &*Box::leak(Box::new(Node { raft: raft.map_err(io::Error::other)?, machine, servers }));
     let voters: BTreeSet<u64> = (0..setting("voters", 3)).collect();

@@ -83,7 +83,8 @@ impl Wal {
         let bytes = if fs::exists("wal")? { fs::read("wal")? } else { json(State::default()).into() };
         let text = String::from_utf8_lossy(&bytes);
         let (head, changes) = text.split_once('\n').unwrap_or((&text, ""));
-        let (mut state, mut sum) = (serde_json::from_str::<State>(head)?, hash(head));
+        let mut state = serde_json::from_str::<State>(head)?;
+        let mut sum = hash(head);
         for (stored, change) in changes.lines().map_while(|line| line.split_once(' ')) {
             sum = hash((sum, change));
             if stored.parse() != Ok(sum) {
@@ -92,7 +93,8 @@ impl Wal {
             state.apply(serde_json::from_str(change)?);
         }
         state.opens += 1;
-        let (head, (queue, queued)) = (json(&state), mpsc::channel());
+        let head = json(&state);
+        let (queue, queued) = mpsc::channel();
         let file = replace("wal", &format!("{head}\n"))?;
         emit(Event::Started);
         emit(Event::Term(state.vote.map_or(0, |vote| vote.leader_id.term)));
@@ -141,7 +143,8 @@ impl Wal {
 fn write(mut file: File, mut sum: u64, queued: mpsc::Receiver<(String, Done)>) {
     let mut health = Ok(());
     for first in &queued {
-        let (mut text, mut waiting) = (String::new(), vec![]);
+        let mut text = String::new();
+        let mut waiting = vec![];
         for (change, done) in [first].into_iter().chain(queued.try_iter()) {
             sum = hash((sum, &change));
             text += &format!("{sum} {change}\n");

@@ -92,7 +92,9 @@ impl Engine for Log {
     }
 
     fn commit(&self, batch: &Batch) -> Result {
-        let ((log, keys), mut items, mut rest) = (groups(batch.writer), LogBatch::default(), batch.clone());
+        let (log, keys) = groups(batch.writer);
+        let mut items = LogBatch::default();
+        let mut rest = batch.clone();
         for (key, value) in rest.changes.extract_if(.., |key, _| key % 2 == 1) {
             match value {
                 Some(value) => items.put(keys, key.to_be_bytes().into(), [b"=", &*value].concat())?,
@@ -122,7 +124,9 @@ impl Engine for Log {
     }
 
     fn maintain(&self, writer: u64, choice: u64) -> Result {
-        let ((log, _), mut items, chores) = (groups(writer), LogBatch::default(), &self.settings.chores);
+        let (log, _) = groups(writer);
+        let mut items = LogBatch::default();
+        let chores = &self.settings.chores;
         let index = self.next_index(log)?;
         let checkpoint = || self.replay(log).map(|contents| [entry(index, &Batch::checkpoint(contents))]);
         match chores.get(choice as usize % chores.len().max(1)).unwrap_or(&Chore::Purge) {
@@ -152,7 +156,8 @@ impl Log {
     }
 
     fn replay(&self, log: u64) -> Result<Contents> {
-        let (mut entries, mut contents) = (Vec::new(), Contents::new());
+        let mut entries = Vec::new();
+        let mut contents = Contents::new();
         if let Some((first, last)) = self.engine.first_index(log).zip(self.engine.last_index(log)) {
             self.engine.fetch_entries_to::<Entries>(log, first, last + 1, None, &mut entries)?;
         }

@@ -12,7 +12,8 @@ use crate::{Result, Snapshot};
 const POINTS: usize = 24;
 
 pub fn examine(snapshot: &mut impl Snapshot, writer: Option<u64>, hold: Duration, choice: u64) -> Result<Found> {
-    let (keys, backward) = (transaction::keys_of(writer), choice % 2 == 1);
+    let keys = transaction::keys_of(writer);
+    let backward = choice % 2 == 1;
     std::thread::sleep(hold);
     let mut entries = snapshot.scan(keys.clone(), backward)?;
     if backward {
@@ -40,7 +41,8 @@ fn read_again(snapshot: &mut impl Snapshot, first: &Contents, backward: bool, ch
         }
     }
     let bound = |choice: usize| keys.get(choice % keys.len().max(1)).copied().unwrap_or(0);
-    let (one, other) = (bound(choice >> 8), bound(choice >> 24));
+    let one = bound(choice >> 8);
+    let other = bound(choice >> 24);
     let range: Range<u64> = one.min(other)..one.max(other);
     if range.is_empty() {
         return Ok(None);

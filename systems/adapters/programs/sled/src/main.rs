@@ -95,7 +95,8 @@ impl Engine for Database {
             _ => {
                 let first = shell::transaction::keys_of(Some(writer)).start;
                 for (key, value) in { self }.scan(first..first + 8, false)? {
-                    let (tree, value) = (&self.trees[self.place(key)], Some(IVec::from(value)));
+                    let tree = &self.trees[self.place(key)];
+                    let value = Some(IVec::from(value));
                     tree.compare_and_swap(key.to_be_bytes(), value.clone(), value)??;
                 }
             }

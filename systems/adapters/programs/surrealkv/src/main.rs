@@ -74,7 +74,8 @@ impl Engine for Database {
     }
 
     fn maintain(&self, writer: u64, choice: u64) -> Result {
-        let (_entered, chores) = (self.runtime.enter(), &self.settings.chores);
+        let _entered = self.runtime.enter();
+        let chores = &self.settings.chores;
         let Some(chore) = chores.get(choice as usize % chores.len().max(1)) else { return Ok(()) };
         let first = keys_of(Some(writer)).start;
         let keys =
@@ -128,7 +129,8 @@ impl Database {
     /// Compacts a range or all keys. Without a period of retention, their history must stay as it is.
     fn compact(&self, keys: Range<u64>, choice: u64) -> Result {
         let _gate = self.gate.read();
-        let (start, end) = (&keys.start.to_be_bytes(), &keys.end.to_be_bytes());
+        let start = &keys.start.to_be_bytes();
+        let end = &keys.end.to_be_bytes();
         let history = || match (self.settings.versioning, self.settings.retention_ns) {
             (true, 0) => walk(self.tree.begin()?.history(start, end)?, false, false),
             _ => Ok(Vec::new()),
@@ -147,7 +149,8 @@ impl Database {
     /// Deletes a range, and writes its entries again in the same transaction.
     fn rewrite(&self, keys: Range<u64>) -> Result {
         let _gate = self.gate.read();
-        let (start, end) = (&keys.start.to_be_bytes(), &keys.end.to_be_bytes());
+        let start = &keys.start.to_be_bytes();
+        let end = &keys.end.to_be_bytes();
         let mut transaction = self.tree.begin()?;
         let entries = walk(transaction.range(start, end)?, false, false)?;
         transaction.delete_range(start, end)?;
@@ -173,7 +176,8 @@ impl Database {
         let copy = TreeBuilder::with_options(self.settings.options(&path)).build()?;
         let restored = contents(&copy);
         self.runtime.block_on(copy.close())?;
-        let (restored, live) = (restored?, contents(&self.tree)?);
+        let restored = restored?;
+        let live = contents(&self.tree)?;
         shell::event("checkpoint");
         let own = |(key, _): &(&u64, _)| keys_of(Some(writer)).contains(key) && **key != COUNTER;
         if !restored.iter().filter(own).eq(live.iter().filter(own)) {
@@ -184,7 +188,8 @@ impl Database {
 
     /// Goes back to a checkpoint that lacks only a stray write.
     fn restore(&self) -> Result {
-        let (_gate, checkpoint) = (self.gate.write(), format!("{}.checkpoint", self.path));
+        let _gate = self.gate.write();
+        let checkpoint = format!("{}.checkpoint", self.path);
         self.tree.create_checkpoint(&checkpoint)?;
         let mut transaction = self.tree.begin()?;
         let before = transaction.get(STRAY)?;
@@ -241,12 +246,14 @@ struct View<'a> {
 
 impl Snapshot for View<'_> {
     fn scan(&mut self, keys: Range<u64>, backward: bool) -> Result<Vec<(u64, Vec<u8>)>> {
-        let (start, end) = (&keys.start.to_be_bytes(), &keys.end.to_be_bytes());
+        let start = &keys.start.to_be_bytes();
+        let end = &keys.end.to_be_bytes();
         walk(self.transaction.range(start, end)?, backward, self.database.settings.zigzag)
     }
 
     fn get(&mut self, number: u64) -> Result<Option<Vec<u8>>> {
-        let (key, Database { runtime, settings, .. }) = (&number.to_be_bytes(), self.database);
+        let key = &number.to_be_bytes();
+        let Database { runtime, settings, .. } = self.database;
         Ok(match number % 3 {
             0 => runtime.block_on(self.transaction.get_async(key))?,
             1 if settings.versioning && number != COUNTER => self.transaction.get_at(key, u64::MAX)?,

@@ -83,23 +83,30 @@ pub enum Chore {
 impl Settings {
     pub fn options(&self, path: &str) -> Options {
         let mut options = Options::new().with_path(path.into()).with_wal_preallocation(self.preallocation);
-        (options.level_count, options.max_memtable_size) = (self.levels, self.memtable);
+        options.level_count = self.levels;
+        options.max_memtable_size = self.memtable;
         options.flush_on_close = self.flush_on_close.unwrap_or(options.flush_on_close);
         if let Some(bytes) = self.block {
-            (options.block_size, options.index_partition_size, options.block_restart_interval) = (bytes, bytes, 4);
+            options.block_size = bytes;
+            options.index_partition_size = bytes;
+            options.block_restart_interval = 4;
         }
         if let Some(bytes) = self.file {
-            (options.target_file_size, options.vlog_max_file_size) = (bytes, bytes);
-            (options.max_bytes_for_level, options.level_multiplier) = (2 * bytes, 2.0);
+            options.target_file_size = bytes;
+            options.vlog_max_file_size = bytes;
+            options.max_bytes_for_level = 2 * bytes;
+            options.level_multiplier = 2.0;
         }
         if let Some(files) = self.level0_files {
-            (options.level0_max_files, options.l0_stall_threshold) = (files, 2 * files);
+            options.level0_max_files = files;
+            options.l0_stall_threshold = 2 * files;
         }
         if let Some(bytes) = self.cache {
             options = options.with_block_cache_capacity(bytes);
         }
         if self.value_log > 0 {
-            (options.enable_vlog, options.vlog_value_threshold) = (true, self.value_log);
+            options.enable_vlog = true;
+            options.vlog_value_threshold = self.value_log;
             options.vlog_checksum_verification = VLogChecksumLevel::Full;
         }
         options = options.with_versioning(self.versioning, self.retention_ns);

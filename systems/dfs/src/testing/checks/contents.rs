@@ -139,11 +139,13 @@ fn regular_reads(history: &[Operation<FileOp, FileRet>]) -> Result<(), Violation
         };
         // A copy has what was there when it was made.
         let read = Span { invoked: operation.invoked.saturating_sub(*known_ns), ended: Some(*at) };
-        let (mut source, mut read) = (file.clone(), read);
+        let mut source = file.clone();
+        let mut read = read;
         // The bound ends a cycle of copies, which an edited export may have.
         for _ in 0..snapshots.len() {
             let Some((from, made)) = source_of(&snapshots, &source) else { break };
-            (source, read) = (from, made);
+            source = from;
+            read = made;
         }
         let none = Map::new();
         let all = writes.get(&(source, *slot)).unwrap_or(&none);

@@ -137,7 +137,8 @@ impl Invariant for ChunksStay {
         on.fold::<Acked>(|this, _, event| _ = this.chunks.insert(event.handle, event.version));
         on.fold::<GarbageCollected>(|this, _, event| _ = this.collected.insert(event.handle));
         on.note::<Unreadable>(|this, moment, note| {
-            let (image, path) = (fs::crash_image(moment.node, Loss::Nothing), note.metadata.path());
+            let image = fs::crash_image(moment.node, Loss::Nothing);
+            let path = note.metadata.path();
             // A read also fails on a transient error, and a file may be in the middle of a mutation.
             let is_damaged = |block: &Block| fs::damaged(moment.node, &path, block.start.into(), block.end.into());
             let blocks = note.mismatches(image.read(&path).unwrap_or_default()).filter(is_damaged).collect();
@@ -185,7 +186,8 @@ impl Protect for LastReplica {
     }
 
     fn disks(&self) -> Vec<Vec<NodeId>> {
-        let (mut sets, nobody) = (Set::new(), Holders::default());
+        let mut sets = Set::new();
+        let nobody = Holders::default();
         for (handle, (_, members)) in self.members.iter().filter(|(_, (_, members))| !members.is_empty()) {
             let holders = self.stores.0.get(handle).unwrap_or(&nobody);
             // The other holders may become members, but the chunk cannot rely on them yet.
@@ -260,7 +262,8 @@ mod tests {
             let run = seedbed::simulate(1, move |sim| {
                 let mut check = ChunksStay { chunks: Map::from([(7, 2)]), ..ChunksStay::default() };
                 for (name, starts) in ["a", "b"].into_iter().zip(corrupt) {
-                    let (node, blocks) = (sim.node(name, || async {}), starts.iter().map(|from| *from..from + 64));
+                    let node = sim.node(name, || async {});
+                    let blocks = starts.iter().map(|from| *from..from + 64);
                     check.stores.of(7).store(node, replica(2));
                     check.corrupt.insert((7, node), (replica(2), blocks.collect()));
                 }

@@ -49,7 +49,8 @@ struct Server<'p> {
 
 impl Placement {
     fn audit(&self, now_ns: u64, audit: &Audit) -> Result<(), Violation> {
-        let (params, none) = (&*audit.params, Map::new());
+        let params = &*audit.params;
+        let none = Map::new();
         let server = |(nth, node): (usize, &NodeId)| {
             let replicas = self.stores.get(node).unwrap_or(&none);
             let used = replicas.values().map(|replica| u64::from(replica.len)).sum();
@@ -89,7 +90,8 @@ fn is_placed(handle: Handle, servers: &[Server], params: &Params) -> Result<(), 
     spares.retain(|server| server.used + u64::from(params.chunk_bytes) <= params.space_bytes);
     let name = |server: &&Server| format!("{} in zone {}", server.node.name(), server.zone);
     let place = || format!("chunk {handle} is on [{}]", holders.iter().map(name).collect::<Vec<_>>().join(", "));
-    let (count, goal) = (holders.len(), params.replicas);
+    let count = holders.len();
+    let goal = params.replicas;
     ensure!(count <= goal, about = "surplus", "{}, and needs {goal} replicas", place());
     ensure!(
         count == goal || count > 0 && spares.is_empty(),

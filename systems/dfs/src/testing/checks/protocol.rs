@@ -29,7 +29,8 @@ impl Invariant for OnAllMembers {
         on.fold::<Applied>(|this, moment, event| {
             let (serial, applied) = this.applied.entry((event.handle, event.version)).or_default();
             if event.serial > *serial {
-                (*serial, *applied) = (event.serial, Map::new());
+                *serial = event.serial;
+                *applied = Map::new();
             }
             if event.serial == *serial {
                 applied.insert(moment.node, (event.offset, event.hash));

@@ -93,8 +93,10 @@ pub async fn mixed(cx: Context<Params>, args: Mixed) {
     }
     let mut copies = Copies::default();
     let once = async |number: u64| {
-        let (nth, value) = (rand::below(args.files), number * cx.count.max(100) as u64 + cx.index as u64);
-        let (file, log) = (format!("file-{nth}"), format!("log-{nth}"));
+        let nth = rand::below(args.files);
+        let value = number * cx.count.max(100) as u64 + cx.index as u64;
+        let file = format!("file-{nth}");
+        let log = format!("log-{nth}");
         let slot = rand::below(args.slots.into()) as u32;
         let is_record = rand::chance(args.appends);
         let _ = if rand::chance(args.reads) && is_record {
@@ -124,7 +126,8 @@ struct Copies(VecDeque<String>);
 impl Copies {
     /// What to copy next, and its new name: the file, or the directory with the copies that there are.
     fn next(&mut self, file: String, client: usize, value: u64) -> (String, String) {
-        let (dir, all) = (format!("copy-{client}"), format!("copy-{client}-{value}"));
+        let dir = format!("copy-{client}");
+        let all = format!("copy-{client}-{value}");
         let inside = self.0.iter().filter_map(|path| path.strip_prefix(&dir)?.strip_prefix('/'));
         let inside: Vec<String> = inside.map(|name| format!("{all}/{name}")).collect();
         if inside.is_empty() || rand::chance(0.7) {
@@ -158,9 +161,11 @@ kit::args! {
 
 /// Creates, deletes, renames and lists files in a few directories.
 pub async fn names(cx: Context<Params>, args: NamesArgs) {
-    let (mut client, pace) = (Client::new(&cx.params), args.pace());
+    let mut client = Client::new(&cx.params);
+    let pace = args.pace();
     let once = async |_| {
-        let (dir, within) = (format!("dir-{}", rand::below(args.directories)), pace.deadline());
+        let dir = format!("dir-{}", rand::below(args.directories));
+        let within = pace.deadline();
         let name = || format!("{dir}/{}", ["a", "ab", "c", "a/x", "a/y", "ab/x"][rand::below(6) as usize]);
         let op = match rand::below(5) {
             0 | 1 => NameOp::Create(name()),
@@ -212,7 +217,8 @@ kit::args! {
 pub async fn restored(cx: Context<Params>, args: Restored) {
     if cx.index == 0 {
         time::sleep(args.after.duration()).await;
-        let (mut client, within) = (Client::new(&cx.params), Duration::from_secs(1));
+        let mut client = Client::new(&cx.params);
+        let within = Duration::from_secs(1);
         always!(client.is_healthy(within).await, "dfs.replicas-are-restored");
         placed(&mut client, within, Audit { is_healed: false, ..audit(&cx) }).await;
     }

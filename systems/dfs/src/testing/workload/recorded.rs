@@ -53,7 +53,8 @@ impl Recorded<'_> {
         let read = async {
             // Some reads begin earlier, and so go over chunks that end early.
             let before = if rand::chance(0.2) { rand::below(u64::from(slot) + 1) } else { 0 };
-            let (from, skipped) = ((u64::from(slot) - before) * len as u64, before as usize * len);
+            let from = (u64::from(slot) - before) * len as u64;
+            let skipped = before as usize * len;
             let bytes = self.client.read(file, from, skipped + len, self.within).await?;
             let word = |word: &[u8]| u64::from_le_bytes(word.try_into().expect("eight bytes"));
             let mut values: Vec<u64> = bytes[skipped..].chunks(8).map(word).collect();

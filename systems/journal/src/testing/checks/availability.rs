@@ -59,7 +59,8 @@ impl Availability {
         if self.recovered.take().is_some_and(|since| time::now_on(node) - since > BACKOFF.1) {
             self.backoff = Duration::ZERO;
         }
-        (self.backoff, self.has_backed_off) = ((self.backoff * 2).clamp(BACKOFF.0, BACKOFF.1), true);
+        self.backoff = (self.backoff * 2).clamp(BACKOFF.0, BACKOFF.1);
+        self.has_backed_off = true;
         ensure!(backoff == self.backoff, about = "backoff", "backs off for {backoff:?} instead of {:?}", self.backoff);
         Ok(())
     }
@@ -80,7 +81,8 @@ impl Invariant for Availability {
             Ok(())
         });
         on.event::<Recovered>(|this, moment, _| {
-            (this.is_open, this.recovered) = (true, Some(time::now_on(moment.node)));
+            this.is_open = true;
+            this.recovered = Some(time::now_on(moment.node));
             ensure!(this.waiting.is_empty(), about = "silent", "{:?} still wait for the log that failed", this.waiting);
             Ok(())
         });

@@ -53,7 +53,9 @@ impl Invariant for Compaction {
         });
         on.fold::<Recovering>(|this, _, _| *this = Compaction { params: this.params.clone(), ..Compaction::default() });
         on.event::<Recovered>(|this, moment, &Recovered { first, snapshot, .. }| {
-            (this.is_open, this.snapshots.1, this.begun) = (true, snapshot, snapshot);
+            this.is_open = true;
+            this.snapshots.1 = snapshot;
+            this.begun = snapshot;
             this.earliest = snapshot + this.params.snapshot_every;
             let image = files::cached(moment.node);
             let newest = files::snapshots(&image).last().map_or(0, |(index, _)| index);
@@ -77,7 +79,9 @@ impl Invariant for Compaction {
         on.event::<Snapshotting>(|this, _, &Snapshotting { index }| {
             ensure!(this.is_open && !this.is_compacting, about = "overlap", "begins a snapshot beside other work");
             ensure!(index >= this.earliest, about = "early", "begins snapshot {index} before {}", this.earliest);
-            (this.is_compacting, this.begun, this.overdue) = (true, index, 0);
+            this.is_compacting = true;
+            this.begun = index;
+            this.overdue = 0;
             this.earliest += this.params.snapshot_every;
             Ok(())
         });

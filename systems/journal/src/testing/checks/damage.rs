@@ -97,7 +97,8 @@ impl Invariant for DamageClassified {
         });
         on.fold::<seedbed::event::Crashed>(|this, _, event| {
             if event.wiped {
-                (this.settled, this.promised) = (0, 0);
+                this.settled = 0;
+                this.promised = 0;
             }
         });
         on.fold::<Appended>(|this, _, event| {
@@ -112,7 +113,8 @@ impl Invariant for DamageClassified {
             }
         });
         on.fold::<Recovered>(|this, _, event| {
-            (this.settled, this.promised) = (event.last, event.last);
+            this.settled = event.last;
+            this.promised = event.last;
             this.exposed.clear();
             this.lost.retain(|(index, _)| *index <= event.last);
         });

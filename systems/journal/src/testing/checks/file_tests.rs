@@ -44,7 +44,8 @@ fn record() -> Record {
 
 async fn append(open: &Open, records: usize) {
     for new in std::iter::repeat_with(record).take(records) {
-        let (wal, record) = (open.store.wal(), new.id());
+        let wal = open.store.wal();
+        let record = new.id();
         observe!(Asked { record });
         let index = wal.append(&new.encode()).unwrap();
         observe!(Appended { index, record });

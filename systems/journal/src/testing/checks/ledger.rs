@@ -144,7 +144,8 @@ impl Ledger {
 
 /// Whether the record is at a place for certain, whatever a crash does.
 fn is_certain(node: NodeId, place: &Place, index: u64, record: u64) -> bool {
-    let (from, to) = (place.header(), place.offset + place.len);
+    let from = place.header();
+    let to = place.offset + place.len;
     let bytes = fs::survives(node, &place.path, from, to).then(|| fs::durable_bytes(node, &place.path, from, to));
     bytes.flatten().is_some_and(|bytes| place.has(index, record, &bytes))
 }

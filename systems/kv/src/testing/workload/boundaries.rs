@@ -70,7 +70,8 @@ impl Model {
     fn draw(&self) -> StoreOp {
         let any_key = || one_of(KEYS).to_owned();
         let key = any_key();
-        let (old, capacity) = (self.map.get(&key).cloned(), self.capacity(&key).unwrap_or(0));
+        let old = self.map.get(&key).cloned();
+        let capacity = self.capacity(&key).unwrap_or(0);
         let same = old.clone().unwrap_or_default();
         let near = |capacity: usize| match rand::chance(0.15) {
             true => same.clone(),
@@ -117,12 +118,14 @@ pub(in crate::testing) fn fits_the_model(cx: &seedbed::Client<Params>, _: Bounda
 
 /// Performs random operations, and expects the model's results until an outcome is unknown.
 pub async fn boundaries(cx: seedbed::Client<Params>, args: Boundaries) {
-    let (mut client, pace) = (Client::new(&cx.params), args.pace());
+    let mut client = Client::new(&cx.params);
+    let pace = args.pace();
     let mut model = Model { map: Map::new(), max_value: cx.params.max_value, max_bytes: cx.params.max_bytes };
     // After a restart of the client, the store has keys that the model does not know.
     let mut is_exact = seedbed::node::incarnation() == 1;
     let one = async |_| {
-        let (op, began) = (model.draw(), time::now());
+        let op = model.draw();
+        let began = time::now();
         let found = cx.record(op.clone(), client.perform(op.clone(), rand::chance(0.2), pace.deadline())).await;
         is_exact &= found != Err(OpError::Unknown) && began.elapsed() < pace.deadline();
         let expected = model.perform(op.clone());

@@ -56,7 +56,8 @@ const END: &str = "l";
 
 /// All operations, on a few keys; each written value is unique.
 pub async fn mixed(cx: seedbed::Client<Params>, args: Mixed) {
-    let (mut client, pace) = (Client::new(&cx.params), args.pace());
+    let mut client = Client::new(&cx.params);
+    let pace = args.pace();
     // What was last read, for compare-and-swaps that succeed now and then.
     let mut seen: Option<String> = None;
     let one = async |number| {
@@ -86,7 +87,8 @@ pub async fn mixed(cx: seedbed::Client<Params>, args: Mixed) {
 
 /// Gets and puts.
 pub async fn registers(cx: seedbed::Client<Params>, args: Registers) {
-    let (mut client, pace) = (Client::new(&cx.params), args.pace());
+    let mut client = Client::new(&cx.params);
+    let pace = args.pace();
     let once = async |number| {
         let key = key(rand::below(args.keys));
         let op = match rand::chance(args.reads) {

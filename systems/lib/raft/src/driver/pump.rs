@@ -62,7 +62,8 @@ impl Raft {
         output.messages.iter().for_each(|message| self.send(message));
         output.messages.clear();
         for entry in output.committed.drain(..) {
-            let (index, term) = (entry.index, entry.term);
+            let index = entry.index;
+            let term = entry.term;
             observe!(group: server.options.group, events::Applied { index, term, hash: events::hash(&entry) });
             if let Payload::Membership(membership) = &entry.payload {
                 events::members_applied(server.options.group, index, membership);

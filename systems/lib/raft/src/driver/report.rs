@@ -61,7 +61,9 @@ impl Raft {
         let mut appended = |entries: &[Entry]| {
             for entry in entries {
                 let before = prev_term.or_else(|| log.term(entry.index - 1)).unwrap_or(0);
-                let (index, term, hash) = (entry.index, entry.term, events::hash(entry));
+                let index = entry.index;
+                let term = entry.term;
+                let hash = events::hash(entry);
                 observe!(group: group, events::Appended { index, term, prev_term: before, hash, leads });
                 prev_term = Some(entry.term);
                 if let Payload::Membership(membership) = &entry.payload {

@@ -95,7 +95,8 @@ impl Raft {
 
     /// Makes a complete snapshot durable, and compacts the log.
     pub(super) async fn store_own(&self, new: NewSnapshot) -> Result<(), StorageError> {
-        let (kept, last) = (new.kept(), new.meta.last);
+        let kept = new.kept();
+        let last = new.meta.last;
         if last.index <= self.0.state.borrow().kept.meta.last.index {
             // A snapshot of the leader was installed in the meantime.
             new.state.discard().await;
@@ -140,7 +141,8 @@ impl Raft {
         if done {
             return self.store_received(incoming).await;
         }
-        let (last, stored) = (incoming.meta.last, incoming.kept().len);
+        let last = incoming.meta.last;
+        let stored = incoming.kept().len;
         self.0.state.borrow_mut().incoming = Some(incoming);
         self.with(|core| core.stored_chunk(last, stored));
         Ok(())
@@ -148,7 +150,8 @@ impl Raft {
 
     /// Installs the leader's snapshot after its last chunk: makes it durable, verifies it, and replaces the state.
     async fn store_received(&self, mut new: NewSnapshot) -> Result<(), StorageError> {
-        let (kept, meta) = (new.kept(), new.meta.clone());
+        let kept = new.kept();
+        let meta = new.meta.clone();
         let is_old = meta.last.index <= self.0.state.borrow().kept.meta.last.index;
         if is_old && !planted!("raft.stale-snapshot-taken") {
             new.state.discard().await;

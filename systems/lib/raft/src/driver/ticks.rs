@@ -34,7 +34,8 @@ impl Raft {
     /// Gives the core the ticks that are due. A server that was paused must first count the time that it missed,
     /// because its lease may have expired.
     pub(super) fn catch_up(&self) {
-        let (State { clock, monitor, core, .. }, now) = (&mut *self.0.state.borrow_mut(), time::now());
+        let State { clock, monitor, core, .. } = &mut *self.0.state.borrow_mut();
+        let now = time::now();
         while clock.next_tick <= now && !planted!("raft.missed-ticks-ignored") {
             clock.next_tick += clock.tick;
             monitor.tick(core);

@@ -50,7 +50,8 @@ impl Majority {
 
     /// Counts the votes. A voter that has not answered is `None`. The empty set is won.
     pub fn tally(&self, mut vote: impl FnMut(Id) -> Option<bool>) -> VoteResult {
-        let (mut yes, mut no) = (0, 0);
+        let mut yes = 0;
+        let mut no = 0;
         for &voter in &self.0 {
             match vote(voter) {
                 Some(true) => yes += 1,

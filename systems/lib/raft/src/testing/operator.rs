@@ -184,7 +184,10 @@ pub async fn send_to_leader(
     ask: impl AsyncFn(Attempt<'_>, u64) -> Result<(), Option<u64>>,
 ) -> Option<u64> {
     let servers = servers(group);
-    let (mut at, mut leader, mut asked, mut attempts) = (any(&servers), None, Set::new(), 0);
+    let mut at = any(&servers);
+    let mut leader = None;
+    let mut asked = Set::new();
+    let mut attempts = 0;
     let send = async |attempt: Attempt<'_>| {
         if attempts >= ATTEMPTS {
             let due = leader.as_ref().map_or(&servers[..], std::slice::from_ref);

@@ -46,7 +46,8 @@ pub(crate) struct ClientMonitor {
 
 impl ClientMonitor {
     pub(crate) fn new(timeouts: Timeouts, servers: usize) -> ClientMonitor {
-        let (servers, at) = (servers as u32, time::now());
+        let servers = servers as u32;
+        let at = time::now();
         ClientMonitor {
             timeouts,
             servers,
@@ -94,7 +95,8 @@ impl ClientMonitor {
         }
         self.stuck = if self.server.replace(server) == Some(server) && self.servers > 1 { self.stuck + 1 } else { 0 };
         always!(self.stuck < STREAK, "rsm.tries-other-servers");
-        (self.last, self.at) = (Some((asked, Response::Nothing)), now);
+        self.last = Some((asked, Response::Nothing));
+        self.at = now;
     }
 
     pub(crate) fn receives(&mut self, response: Response) {
@@ -111,7 +113,8 @@ impl ClientMonitor {
             }
             Response::Done(_) => {
                 let needed = (0..doublings).find(|fewer| now - self.at <= timeout(*fewer)).unwrap_or(doublings);
-                (self.stuck, self.unserved) = (0, needed * round);
+                self.stuck = 0;
+                self.unserved = needed * round;
             }
             Response::TooLarge => self.stuck = 0,
             Response::Other => {}
@@ -123,7 +126,8 @@ impl ClientMonitor {
             (RequestKind::Execute { .. }, Response::Done(OutcomeKind::Reply), Some((.., used))) => *used = now,
             _ => {}
         }
-        (self.last, self.at) = (Some((asked, response)), now);
+        self.last = Some((asked, response));
+        self.at = now;
     }
 
     /// The operation has ended, with this error or with success.

@@ -36,7 +36,8 @@ impl SnapshotMonitor {
 
     /// The replica has applied a batch of entries.
     pub(crate) fn applied(&self, raft: &Raft, applied: Index) {
-        let ((log, snapshot), durable) = (raft.size(), raft.snapshot_index());
+        let (log, snapshot) = raft.size();
+        let durable = raft.snapshot_index();
         let is_settled = self.must.get().is_none_or(|index| index <= durable.max(self.written.get()));
         always!(is_settled, "rsm.log-is-bounded", "has {log} bytes of entries, and makes no snapshot");
         let is_free = self.snapshot_bytes > 0 && self.written.get() <= durable;
@@ -69,7 +70,9 @@ pub(crate) async fn submit<S: StateMachine>(
     request: Request<S>,
 ) -> Result<Outcome<S>, SubmitError> {
     let leads = replica.raft().status().1 && replica.raft().stopped().is_none();
-    let (began, applied, is_command) = (time::now(), replica.applied(), matches!(request, Request::Command(_)));
+    let began = time::now();
+    let applied = replica.applied();
+    let is_command = matches!(request, Request::Command(_));
     let status = replica.raft().status();
     let result = replica.submit(request).await;
     always!(result.is_err() || is_command || replica.applied() > applied, "rsm.replies-come-from-the-log");
@@ -96,7 +99,8 @@ pub(crate) async fn submit<S: StateMachine>(
 
 /// [`Replica::query`]: a running replica answers each query that Raft confirms, unless its log is stalled.
 pub(crate) async fn query<S: StateMachine>(replica: &Replica<S>, query: S::Query) -> Result<S::Answer, SubmitError> {
-    let (raft, began) = (replica.raft(), time::now());
+    let raft = replica.raft();
+    let began = time::now();
     let unconfirmed = raft.unconfirmed_reads();
     let result = replica.query(query).await;
     if let Err(error) = &result

@@ -135,7 +135,8 @@ impl Invariant for LogTime {
     fn subscribe(on: &mut On<Self>) {
         on.note::<Step>(|this, _, step| {
             this.applied = this.applied.max(step.stamp);
-            let (given, due) = (this.given.take(), At { index: step.index, now: step.after.now });
+            let given = this.given.take();
+            let due = At { index: step.index, now: step.after.now };
             ensure!(
                 given.is_none_or(|at| at == due),
                 about = "given",

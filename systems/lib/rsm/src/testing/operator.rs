@@ -15,7 +15,8 @@ use crate::{At, PORT, StateMachine};
 /// Declares the actions `SYSTEM.transfer` and `SYSTEM.members` on groups of replicas: those whose servers have one of
 /// these roles.
 pub fn declare<S: System>(m: &mut Manifest<S>, system: &str, roles: &'static [&'static str]) {
-    let (transfers, changes) = (format!("{system}.transfer"), format!("{system}.members"));
+    let transfers = format!("{system}.transfer");
+    let changes = format!("{system}.members");
     m.group_action(&transfers, roles, move |_: Client<S::Params>, args| transfer(args, roles))
         .positions(&transfers, TransferArgs::POSITIONS)
         .group_action(&changes, roles, move |_: Client<S::Params>, args| members(args, roles))
@@ -61,7 +62,8 @@ fn address(server: u64) -> Addr {
 
 /// Asks the leader for a change, and waits until its status shows that the change is done.
 async fn change(group: GroupId, request: Admin, is_done: &dyn Fn(&Overview) -> bool) -> bool {
-    let (request, status) = (Request::Admin(request), Request::Admin(Admin::Status));
+    let request = Request::Admin(request);
+    let status = Request::Admin(Admin::Status);
     let leader = operator::send_to_leader(group, async |attempt, server| {
         match attempt.call::<Service<Any>>(address(server), &request).await {
             Some(Reply::Begun) => Ok(()),

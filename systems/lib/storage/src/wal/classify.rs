@@ -133,7 +133,8 @@ mod tests {
     #[test]
     fn the_last_batch_is_ambiguous() {
         let judged = classify(&Facts { missing: vec![(14, 17)], seen: 18, ..facts() });
-        let (corrupt, ambiguous) = (vec![(14, 15)], vec![(16, 17), (19, 20)]);
+        let corrupt = vec![(14, 15)];
+        let ambiguous = vec![(16, 17), (19, 20)];
         assert_eq!(judged, Classification { corrupt, ambiguous, ..whole(20) });
     }
 

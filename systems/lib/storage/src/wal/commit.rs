@@ -268,7 +268,8 @@ fn gather(shared: &Shared) -> Batch {
     let log = shared.log.borrow();
     let mut queue = shared.queue.borrow_mut();
     let segment = log.active();
-    let (mut bytes, mut places) = (Vec::new(), Vec::new());
+    let mut bytes = Vec::new();
+    let mut places = Vec::new();
     while let Some(Entry::Record(record)) = queue.front() {
         let end = segment.end + bytes.len() as u64;
         let fits = end + format::size(record.len()) <= log.options.segment;

@@ -59,7 +59,8 @@ impl Reader {
     /// The place of the next record. `None` if there is none yet.
     fn seek(&mut self) -> Result<Option<Place>, StorageError> {
         let log = self.shared.log.borrow();
-        let (first, last) = (log.first, log.last);
+        let first = log.first;
+        let last = log.last;
         if self.next < first {
             return Err(StorageError::OutOfRange { index: self.next, first, last });
         }

@@ -35,7 +35,8 @@ impl Invariant for StateRestored {
         on.note::<Started>(|this, _, &Started(found)| {
             let StateRestored { announced, latest, .. } = *this;
             ensure!(found == announced || found == latest, about = "view", "restarts with {found}, not {announced}");
-            (this.announced, this.latest) = (found, found);
+            this.announced = found;
+            this.latest = found;
             Ok(())
         });
         on.note::<Sent>(|this, _, Sent { view, store }| {

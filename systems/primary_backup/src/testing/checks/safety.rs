@@ -47,7 +47,8 @@ impl Invariant for ViewOrder {
             this.acked = this.acked.max(event.number);
         });
         on.event::<ViewDecided>(|this, _, event| {
-            let (number, node) = (event.number, event.primary);
+            let number = event.number;
+            let node = event.primary;
             ensure!(event.backup != Some(node), about = "node", "view {number} has both roles on {}", node.name());
             let problem = match &this.last {
                 None => None,

@@ -50,7 +50,8 @@ impl Invariant for AntiEntropy {
             Ok(())
         });
         on.note::<ExchangeBegan>(|this, moment, ExchangeBegan { id, other, partitions }| {
-            let (layout, mut due) = (this.replicas.of(moment.node).params.layout(), Vec::new());
+            let layout = this.replicas.of(moment.node).params.layout();
+            let mut due = Vec::new();
             for (from, to) in [(moment.node, *other), (*other, moment.node)] {
                 for (place, versions) in this.replicas.copies(from) {
                     let dots = versions.context();

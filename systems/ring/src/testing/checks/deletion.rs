@@ -43,7 +43,8 @@ impl SafeDeletion {
 
     fn removes(&mut self, node: NodeId, rings: &Rings, place: &Place) -> Result<(), Violation> {
         let Some(versions) = self.replicas.copy(node, place) else { return Ok(()) };
-        let (key, owners) = (&place.1, rings.owners(rings.layout.partition_at(place.0)).concat());
+        let key = &place.1;
+        let owners = rings.owners(rings.layout.partition_at(place.0)).concat();
         let lacks = owners.iter().find(|of| **of == node || !self.replicas.has_had(**of, place, versions.context()));
         let is_changing = !self.replicas.of(node).params.sloppy && !rings.changes.is_empty();
         if lacks.is_none() && !is_changing {

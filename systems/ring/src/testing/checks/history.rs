@@ -128,7 +128,8 @@ impl Written {
 
     /// These values, and those that their writes have replaced, directly or through others.
     fn past(&self, of: impl IntoIterator<Item = u64>) -> Set<u64> {
-        let (mut known, mut next) = (Set::new(), of.into_iter().collect::<Vec<u64>>());
+        let mut known = Set::new();
+        let mut next = of.into_iter().collect::<Vec<u64>>();
         while let Some(value) = next.pop() {
             if known.insert(value) {
                 next.extend(self.writes.get(&value).into_iter().flat_map(|put| &put.replaces));
@@ -275,7 +276,8 @@ fn key_of(op: &RingOp) -> Option<&str> {
 }
 
 fn access<'h>(op: &'h RingOp, ret: Option<&'h Vec<u64>>) -> Option<Access<'h>> {
-    let (key, found) = (key_of(op)?, ret.map(Vec::as_slice));
+    let key = key_of(op)?;
+    let found = ret.map(Vec::as_slice);
     match op {
         RingOp::Get { .. } => Some(Access { key, write: None, found }),
         RingOp::Put { value, replaces, by_time: false, .. } => {

@@ -49,8 +49,8 @@ impl State {
 
     fn check(&self, contents: &Contents) -> Result<(), Violation> {
         for place in self.copies.keys().chain(contents.copies.keys()) {
-            let (found, states) =
-                (contents.copies.get(place), self.copies.get(place).map_or(&[None][..], Vec::as_slice));
+            let found = contents.copies.get(place);
+            let states = self.copies.get(place).map_or(&[None][..], Vec::as_slice);
             let is_found = |state: &Option<Copy>| match (state, found) {
                 (Some(had), Some(has)) => {
                     had.versions == has.versions && (has.actor.is_none() || had.actor == has.actor)

@@ -27,7 +27,8 @@ impl UniqueWrites {
     /// Asserts that the actor of a copy is so many dots ahead of all that it has used, or more.
     fn advance(&mut self, (position, key): &Place, copy: &Copy, by: u64) -> Result<(), Violation> {
         let Some(actor) = copy.actor else { return Ok(()) };
-        let (used, count) = (self.used.entry((*position, actor)).or_default(), copy.versions.context().count(actor));
+        let used = self.used.entry((*position, actor)).or_default();
+        let count = copy.versions.context().count(actor);
         if count < *used + by {
             return Err(Violation::about("dot", format!("is at dot {count} of {key}, and its actor has used {used}")));
         }

@@ -41,7 +41,8 @@ kit::args! {
 }
 
 pub(super) async fn mixed(cx: Client<Params>, args: Mixed) {
-    let (mut client, pace) = (rsm::Client::<Numbers>::new(rsm::servers(), cx.params.timeouts()), args.pace());
+    let mut client = rsm::Client::<Numbers>::new(rsm::servers(), cx.params.timeouts());
+    let pace = args.pace();
     if args.round_robin {
         client = client.round_robin();
     }
@@ -55,7 +56,8 @@ pub(super) async fn mixed(cx: Client<Params>, args: Mixed) {
                     false => client.query((), deadline).await,
                 };
             }
-            let (request, has_session) = ((cx.index as u64) << 32 | number, rand::chance(args.sessions));
+            let request = (cx.index as u64) << 32 | number;
+            let has_session = rand::chance(args.sessions);
             let echo = request.to_string().repeat([0, 1, 1, 10, 120][rand::below(5) as usize]);
             let command = Command::Next { request, has_session, echo: echo.clone() };
             let ticket = match has_session {
@@ -94,10 +96,12 @@ kit::args! {
 pub(super) async fn bursts(cx: Client<Params>, args: Bursts) {
     let pool = Rc::new(rsm::Clients::<Numbers>::new(rsm::servers(), cx.params.timeouts()));
     let burst = async |number: u64| {
-        let (deadline, kind) = (time::now() + args.pace().deadline(), rand::below(3));
+        let deadline = time::now() + args.pace().deadline();
+        let kind = rand::below(3);
         let is_dropped = rand::chance(0.2);
         let request = |nth| {
-            let (pool, echo) = (pool.clone(), format!("{number}.{nth}"));
+            let pool = pool.clone();
+            let echo = format!("{number}.{nth}");
             task::spawn(async move {
                 let command = Command::Echo(echo.clone());
                 let fits = async {

@@ -99,7 +99,8 @@ impl Balancer {
         // By how much the move relieves the busier of its two groups, if it passes the thresholds by `clearance`.
         let gain = |shard, to: Gid, clearance: f64| {
             let from = movable(shard)?;
-            let (relief, margin) = (burden(shard, from), loads[&from] - loads.get(&to)? - burden(shard, to));
+            let relief = burden(shard, from);
+            let margin = loads[&from] - loads.get(&to)? - burden(shard, to);
             let passes =
                 [loads[&from], relief, margin].iter().zip(least).all(|(is, least)| *is >= least * mean + clearance);
             (passes && from != to && relief > 0.0).then_some(relief.min(margin))

@@ -42,12 +42,15 @@ impl ClientState {
         let ticked = self.last.map_or(0, |(last, at)| (last + (now - at).as_micros() as u64).saturating_sub(2));
         let least = wall_us.max(ticked.max(self.above + 1).into());
         ensure!(i128::from(number) >= least, about = "number", "a command has the number {number}, below {least}");
-        (self.last, self.above, self.is_writing) = (Some((number, now)), number, true);
+        self.last = Some((number, now));
+        self.above = number;
+        self.is_writing = true;
         Ok(())
     }
 
     fn returned(&mut self, result: &Result<StoreRet, OpError>, is_early: bool) -> Result<(), Violation> {
-        let (executed, stale) = (self.executed.take(), self.stale.take());
+        let executed = self.executed.take();
+        let stale = self.stale.take();
         let fits = match result {
             _ if !std::mem::take(&mut self.is_writing) => {
                 result.is_ok() || !is_early && *result == Err(OpError::Failed)

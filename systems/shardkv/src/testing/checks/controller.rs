@@ -162,7 +162,8 @@ impl Invariant for ControllerModel {
             }
             let period = moment.at_ns / PERIOD_NS;
             this.neglected += u32::from(period > this.period && this.params.moves_per_minute > 0);
-            (this.applied, this.period) = (step.at.index, period);
+            this.applied = step.at.index;
+            this.period = period;
             ensure!(this.neglected <= MOST_NEGLECTED, about = "neglected", "the leader has stopped balancing by load");
             this.step(step)
         });

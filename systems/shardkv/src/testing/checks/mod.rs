@@ -45,7 +45,8 @@ impl Invariant for OneOwner {
             let before = this.served.insert(event.shard, now).unwrap_or(now);
             let is_older = now.0 < before.0 || now.0 == before.0 && now.1 != before.1;
             if is_older && now.1 != before.1 {
-                let (group, config) = (before.1.name(), before.0);
+                let group = before.1.name();
+                let config = before.0;
                 let text = format!(
                     "executes a command on shard {} by configuration {}, after {group} did by {config}",
                     event.shard, event.config
@@ -214,7 +215,9 @@ impl Invariant for Balanced {
 fn judge_pins(before: &Configured, now: &Configured) -> Result<(), Violation> {
     let owners = before.owners.iter().zip(&now.owners).zip(0..);
     let moved: Vec<ShardId> = owners.filter(|((old, new), _)| old != new).map(|(_, shard)| shard).collect();
-    let (was, is, cause) = (&before.pinned, &now.pinned, now.cause);
+    let was = &before.pinned;
+    let is = &now.pinned;
+    let cause = now.cause;
     let fits = match cause {
         Cause::Load => is == was && !moved.iter().any(|shard| was.contains(shard)),
         Cause::Move => is.len() <= was.len() + 1 && was.iter().chain(&moved).all(|shard| is.contains(shard)),
@@ -313,16 +316,19 @@ impl Invariant for HeldOnce {
         });
         on.note::<Holding>(|this, _, Holding { gid, config, held }| {
             let of = |config| this.owners.get(&config).map_or(&[][..], |owners| owners);
-            let (before, owners) = (of(config.saturating_sub(1)), of(*config));
+            let before = of(config.saturating_sub(1));
+            let owners = of(*config);
             for &(shard, held_for) in held {
-                let (old, new) = (before.get(usize::from(shard)), owners.get(usize::from(shard)));
+                let old = before.get(usize::from(shard));
+                let new = owners.get(usize::from(shard));
                 ensure!(
                     new == Some(&held_for) && (held_for == *gid || old == Some(gid)),
                     about = "stray",
                     "holds shard {shard} for group {held_for}; configuration {config} moves it from {old:?} to {new:?}"
                 );
             }
-            let (owned, kept) = (owners.iter().filter(|owner| *owner == gid), held.iter().filter(|one| one.1 == *gid));
+            let owned = owners.iter().filter(|owner| *owner == gid);
+            let kept = held.iter().filter(|one| one.1 == *gid);
             ensure!(owned.count() == kept.count(), about = "missing", "holds only {held:?} in configuration {config}");
             Ok(())
         });

@@ -50,7 +50,8 @@ impl Owner {
         if self.config > 0 {
             self.arriving = owned.difference(&self.owned).map(|shard| (*shard, Cursor::START)).collect();
         }
-        (self.config, self.owned) = (next.number, owned);
+        self.config = next.number;
+        self.owned = owned;
     }
 
     fn progress(&self, config: u64, shard: ShardId) -> Progress {
@@ -160,10 +161,12 @@ impl ShardModel {
     /// The sessions of a chunk keep their idle time, in the log time of the receiver.
     fn receive(&mut self, shard: ShardId, chunk: &Chunk, now: Duration) -> Result<(), Violation> {
         let pairs: usize = chunk.pairs.iter().map(|(key, value)| store::PAIR + key.len() + value.len()).sum();
-        let (items, bytes) = (chunk.sessions.len() + chunk.pairs.len(), chunk.sessions.len() * SESSION_BYTES + pairs);
+        let items = chunk.sessions.len() + chunk.pairs.len();
+        let bytes = chunk.sessions.len() * SESSION_BYTES + pairs;
         ensure!(items <= 1 || bytes <= self.params.chunk_bytes, about = "part", "a chunk has {bytes} bytes");
         if let Some(&(sender, gave_up)) = self.senders.get(&shard) {
-            let (sent, possible) = (chunk.sent, gave_up..=self.times.get(&sender).copied().unwrap_or(gave_up));
+            let sent = chunk.sent;
+            let possible = gave_up..=self.times.get(&sender).copied().unwrap_or(gave_up);
             ensure!(
                 possible.contains(&sent),
                 about = "part",

@@ -56,7 +56,10 @@ fn gave_up(hash: u64) -> Step {
 }
 
 fn configured(number: u64, cause: Cause, owners: [Gid; 4], pinned: &[ShardId]) -> Step {
-    let (gids, weights, owners, pinned) = (vec![1, 2], vec![1, 1], owners.to_vec(), pinned.to_vec());
+    let gids = vec![1, 2];
+    let weights = vec![1, 1];
+    let owners = owners.to_vec();
+    let pinned = pinned.to_vec();
     at!(1, Configured { index: number, number, cause, gids, weights, owners, pinned })
 }
 
@@ -147,7 +150,9 @@ fn applied(gid: Gid, index: u64, command: group::Command, reply: group::Reply) -
 #[test]
 fn a_shard_that_is_missing_or_stray_during_a_move_is_rejected() {
     let holds = |held| rejects::<HeldOnce>(vec![first(), noted(1, Holding { gid: 1, config: 1, held })]);
-    let (whole, missing, stray) = (vec![(0, 1), (1, 1)], vec![(0, 1)], vec![(0, 1), (1, 1), (2, 2)]);
+    let whole = vec![(0, 1), (1, 1)];
+    let missing = vec![(0, 1)];
+    let stray = vec![(0, 1), (1, 1), (2, 2)];
     assert_eq!([whole, missing, stray].map(holds), [false, true, true]);
 }
 
@@ -170,7 +175,8 @@ fn a_session_that_ends_early_or_late_at_the_next_owner_is_rejected() {
     };
     // The command is repeated at 100, so its session has been idle for 30 of its 50 ms when it moves.
     let then = |index, reply| {
-        let (mut sessions, mut chunk) = (Sessions::default(), Chunk::default());
+        let mut sessions = Sessions::default();
+        let mut chunk = Chunk::default();
         sessions.record(7, Latest::new(5, store::Reply::Done), entry(100).now, 1);
         chunk.sent = entry(130).now;
         chunk.sessions = sessions.moving(0, chunk.sent).collect();
@@ -237,7 +243,8 @@ fn a_client_that_denies_its_command_or_gives_up_early_is_rejected() {
 
 #[test]
 fn an_action_that_changes_twice_or_gives_up_early_is_rejected() {
-    let (sends, ends) = (|| noted(2, OperatorStep::Sends(1, leave(1))), || noted(2, OperatorStep::Finished(1)));
+    let sends = || noted(2, OperatorStep::Sends(1, leave(1)));
+    let ends = || noted(2, OperatorStep::Finished(1));
     let made = |index| decided(index, leave(1), Reply::Configured(2));
     let overtaken = |index| decided(index, leave(1), Reply::Refused(Refusal::Overtaken(2)));
     assert!(!rejects::<ChangedOnce>(vec![sends(), overtaken(1), sends(), made(2), ends()]));

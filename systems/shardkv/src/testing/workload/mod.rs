@@ -109,7 +109,8 @@ const GRACE: Duration = Duration::from_millis(61);
 
 /// All operations; each value but the empty one is written once.
 pub async fn mixed(cx: seedbed::Client<Params>, args: Mixed) {
-    let (mut client, pace) = (Client::new(cx.params.clone()), args.pace());
+    let mut client = Client::new(cx.params.clone());
+    let pace = args.pace();
     let keys = Zipf::new(args.keys, args.zipf);
     let filler = ".".repeat(args.value_bytes);
     // What was last read, for compare-and-swaps that succeed now and then.
@@ -155,7 +156,8 @@ pub(super) async fn perform(
     anywhere: bool,
     within: Duration,
 ) -> Result<StoreRet, OpError> {
-    let (id, began) = (client.id(), time::now());
+    let id = client.id();
+    let began = time::now();
     let result = cx.record(op.clone(), client.perform(op, anywhere, within)).await;
     note(ClientStep::Returned { client: id, result: result.clone(), is_early: began.elapsed() < within });
     result
@@ -193,7 +195,8 @@ impl Steady {
 
     /// Whether the shard that moves exists, and another one has a key.
     pub(super) fn fits(cx: &seedbed::Client<Params>, args: Steady) -> Result<(), Diagnostic> {
-        let (shard, last) = (args.without, cx.params.shards - 1);
+        let shard = args.without;
+        let last = cx.params.shards - 1;
         Err(if shard > last {
             Diagnostic::error(format!("there is no shard {shard} to leave out"))
                 .label(format!("expected a shard from 0 to {last}"))
@@ -208,10 +211,12 @@ impl Steady {
 
 /// Puts and gets of keys in shards that stay. Observes whether they took about as long while another shard moved.
 pub async fn steady(cx: seedbed::Client<Params>, args: Steady) {
-    let (mut client, pace) = (Client::new(cx.params.clone()), args.pace());
+    let mut client = Client::new(cx.params.clone());
+    let pace = args.pace();
     let moves = time::now() + args.move_after.duration();
     let keys = args.staying(&cx.params);
-    let (mut before, mut during) = (Vec::new(), Vec::new());
+    let mut before = Vec::new();
+    let mut during = Vec::new();
     let one = async |number| {
         let key = keys[rand::below(keys.len() as u64) as usize].clone();
         let op = match rand::chance(0.5) {
@@ -293,7 +298,8 @@ pub async fn settled(params: &Params) {
         let latest = controller.query(controller::Query::Latest, time::now() + step).await;
         if let Ok(controller::Answer::Config(Some(latest))) = latest {
             if latest.number != of {
-                (held, of) = (Map::new(), latest.number);
+                held = Map::new();
+                of = latest.number;
             }
             for gid in 1..=params.groups {
                 if held.contains_key(&gid) {

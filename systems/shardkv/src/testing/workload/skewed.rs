@@ -66,7 +66,9 @@ pub async fn skewed(cx: seedbed::Client<Params>, args: Skewed) {
     if cx.index == 0 {
         return watch(&cx, &args).await;
     }
-    let (mut client, pace, began) = (Client::new(cx.params.clone()), args.pace(), time::now());
+    let mut client = Client::new(cx.params.clone());
+    let pace = args.pace();
+    let began = time::now();
     let ranks = Zipf::new(args.keys, 1);
     let one = async |number| {
         let key = key(args.hottest(began) + ranks.draw());
@@ -101,7 +103,8 @@ struct Offered {
 
 impl Offered {
     fn new(keys: u64, hottest: u64, config: Config) -> Offered {
-        let (ranks, mut shares) = (Zipf::new(keys, 1), vec![0.0; config.owners.len()]);
+        let ranks = Zipf::new(keys, 1);
+        let mut shares = vec![0.0; config.owners.len()];
         let total = ranks.weights().sum::<u64>() as f64;
         for (weight, number) in ranks.weights().zip(hottest..) {
             shares[usize::from(shard_of(&key(number), config.shards()))] += weight as f64 / total;
@@ -136,7 +139,8 @@ impl Offered {
     fn judge_move(&self, next: &Config, busy: f64, noise: f64) {
         for (shard, from) in self.owners() {
             let Some(to) = next.owner(shard).filter(|to| *to != from) else { continue };
-            let (sender, receiver) = (self.load(from), self.load(to) + self.burden(shard, to));
+            let sender = self.load(from);
+            let receiver = self.load(to) + self.burden(shard, to);
             always!(
                 sender + noise >= busy.midpoint(1.0) && receiver <= sender + noise,
                 "shardkv.move-helps",
@@ -162,19 +166,26 @@ impl Offered {
 
 /// Follows the configurations until the phase is over, judges them, and observes the balance of each.
 async fn watch(cx: &seedbed::Client<Params>, args: &Skewed) {
-    let (mut controller, began) = (groups::controller_client(&cx.params), time::now());
-    let (report, busy) = (cx.params.report_interval.duration(), cx.params.hysteresis_percent as f64 / 100.0);
+    let mut controller = groups::controller_client(&cx.params);
+    let began = time::now();
+    let report = cx.params.report_interval.duration();
+    let busy = cx.params.hysteresis_percent as f64 / 100.0;
     let mut hottest = args.hottest(began);
     let mut offered = Offered::new(args.keys, hottest, Config::none(cx.params.shards));
-    let (mut shifted, mut configured, mut moves, mut first) = (began, began, Vec::new(), None);
+    let mut shifted = began;
+    let mut configured = began;
+    let mut moves = Vec::new();
+    let mut first = None;
     while cx.running() {
         if hottest != args.hottest(began) {
-            (hottest, shifted) = (args.hottest(began), time::now());
+            hottest = args.hottest(began);
+            shifted = time::now();
             offered = Offered::new(args.keys, hottest, offered.config);
             observe!(offered.balance());
         }
         let answer = controller.query(Query::Numbered(offered.config.number + 1), time::now() + args.pace().deadline());
-        let (answer, now) = (answer.await, time::now());
+        let answer = answer.await;
+        let now = time::now();
         let has_converged = now >= shifted + CONVERGED * report;
         if let Ok(Answer::Config(Some(next))) = answer {
             if next.cause == Cause::Load {
@@ -184,7 +195,8 @@ async fn watch(cx: &seedbed::Client<Params>, args: &Skewed) {
                     offered.judge_move(&next, busy, if has_converged { NOISE } else { 2.0 * NOISE });
                 }
             }
-            (offered.config, configured) = (next, now);
+            offered.config = next;
+            configured = now;
             first = first.or(Some(offered.balance().max_over_mean));
             observe!(offered.balance());
             continue;
@@ -215,7 +227,8 @@ mod tests {
 
     /// Two groups with these weights. The first owns the shards 0 and 1, the second the shards 2 and 3.
     fn offered(weights: [u32; 2], shares: [f64; 4]) -> Offered {
-        let (groups, owners) = ((1..).zip(weights).collect(), [1, 1, 2, 2].map(Some).into());
+        let groups = (1..).zip(weights).collect();
+        let owners = [1, 1, 2, 2].map(Some).into();
         Offered { shares: shares.into(), config: Config { groups, owners, ..Config::none(4) } }
     }
 

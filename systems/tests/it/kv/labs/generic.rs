@@ -49,7 +49,8 @@ pub(crate) struct Seen {
 /// it puts now and then; what it reads then, the judge of the whole history knows. How often it wrote.
 pub(crate) async fn client(handle: &mut ClientHandle, me: u64, generic: Generic, done: Rc<Cell<bool>>) -> Result<u64> {
     let key = |of: u64| format!("{of}");
-    let (mut expected, mut writes) = (String::new(), 0);
+    let mut expected = String::new();
+    let mut writes = 0;
     if !generic.any_key {
         handle.put(&key(me), "").await?;
     }
@@ -120,7 +121,8 @@ pub(crate) fn generic(lab: &Lab, what: Generic) -> Result<Seen> {
     (seen.largest_log, seen.largest_snapshot) = lab.largest();
     seen.ops = lab.history.borrow().iter().filter(|op| matches!(op.outcome, Outcome::Ok { .. })).count();
     seen.term = lab.term();
-    (seen.lost, seen.kept) = (lab.sim.effect("net.lost"), lab.sim.effect("net.partitioned"));
+    seen.lost = lab.sim.effect("net.lost");
+    seen.kept = lab.sim.effect("net.partitioned");
     agree(lab)?;
     Ok(seen)
 }

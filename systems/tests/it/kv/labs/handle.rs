@@ -85,7 +85,9 @@ impl ClientHandle {
 
     /// Whether it had the expected value, and has the new one.
     pub(crate) async fn swap(&mut self, key: &str, expected: Option<&str>, new: &str) -> Result<bool> {
-        let (key, expected, new) = (key.to_owned(), expected.map(str::to_owned), new.to_owned());
+        let key = key.to_owned();
+        let expected = expected.map(str::to_owned);
+        let new = new.to_owned();
         match self.perform(StoreOp::Cas { key, expected, new }).await? {
             StoreRet::Swapped(swapped) => Ok(swapped),
             other => Err(format!("a compare-and-swap returned {other:?}")),

@@ -94,9 +94,11 @@ impl<'a> Lab<'a> {
         let params = Rc::new(params);
         let replicas: Replicas = Rc::new(RefCell::new(vec![None; params.servers + params.spares]));
         let boot = |at: usize| {
-            let (replicas, params) = (replicas.clone(), params.clone());
+            let replicas = replicas.clone();
+            let params = params.clone();
             sim.node_in_role("server", &format!("server-{at}"), move || {
-                let (replicas, params) = (replicas.clone(), params.clone());
+                let replicas = replicas.clone();
+                let params = params.clone();
                 async move {
                     let (options, initial) = server::replica(&params);
                     let started = |replica: &Replica<Store>| replicas.borrow_mut()[at] = Some(replica.clone());
@@ -121,7 +123,8 @@ impl<'a> Lab<'a> {
         with: Params,
         script: impl AsyncFnOnce(&mut ClientHandle) -> T + 'static,
     ) -> Job<T> {
-        let (history, transcript) = (self.history.clone(), self.transcript.clone());
+        let history = self.history.clone();
+        let transcript = self.transcript.clone();
         self.start_client(async move |number| {
             script(&mut ClientHandle::new(Client::new(&with), number, history, transcript)).await
         })

@@ -52,7 +52,8 @@ fn appends_to_one_key_are_executed_once_each_and_in_order() {
 fn count_by_swaps(lab: &Lab) -> Result<(u64, u64)> {
     let begin = |_| {
         lab.client(async |handle| {
-            let (mut swapped, mut not) = (0, 0);
+            let mut swapped = 0;
+            let mut not = 0;
             let mut seen: Option<String> = None;
             for _ in 0..20 {
                 let next = seen.as_deref().map_or(0, |seen| seen.parse::<u64>().unwrap_or(0)) + 1;
@@ -69,10 +70,12 @@ fn count_by_swaps(lab: &Lab) -> Result<(u64, u64)> {
         })
     };
     let clients: Vec<_> = (0..5).map(begin).collect();
-    let (mut swapped, mut not) = (0, 0);
+    let mut swapped = 0;
+    let mut not = 0;
     for client in clients {
         let (of_swapped, of_not) = lab.wait(client)??;
-        (swapped, not) = (swapped + of_swapped, not + of_not);
+        swapped = swapped + of_swapped;
+        not = not + of_not;
     }
     let count = lab.run(async |handle| handle.get("n").await)?;
     ensure(count == swapped.to_string(), || format!("{swapped} swapped, and the count is {count}"))?;

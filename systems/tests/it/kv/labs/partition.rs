@@ -29,10 +29,8 @@ fn one_partition(lab: &Lab, attempt_millis: u64) -> Result<[u128; 2]> {
     // first one's, and another client's command to that of the second one's.
     let begin = Rc::new(Cell::new(false));
     let puts = |key: &'static str, value: &'static str, later: Duration| {
-        let (begin, with) = (
-            begin.clone(),
-            Params { attempt_timeout: Time::from_millis(attempt_millis), ..Params::clone(&lab.params) },
-        );
+        let begin = begin.clone();
+        let with = Params { attempt_timeout: Time::from_millis(attempt_millis), ..Params::clone(&lab.params) };
         lab.client_with(with, async move |handle| {
             handle.put("other", "").await?;
             wait_for(handle, &begin).await?;
@@ -40,9 +38,11 @@ fn one_partition(lab: &Lab, attempt_millis: u64) -> Result<[u128; 2]> {
             handle.put(key, value).await
         })
     };
-    let (first, put) = (puts("other", "1", ms(0)), puts("1", "15", ms(20)));
+    let first = puts("other", "1", ms(0));
+    let put = puts("1", "15", ms(20));
     // A leader that is cut off rightly answers gets until its lease ends, which is within an election timeout.
-    let (may, lease) = (begin.clone(), if lab.params.reads == Reads::Lease { ms(300) } else { Duration::ZERO });
+    let may = begin.clone();
+    let lease = if lab.params.reads == Reads::Lease { ms(300) } else { Duration::ZERO };
     let get = lab.client(async move |handle| {
         wait_for(handle, &may).await?;
         time::sleep(lease).await;

@@ -108,7 +108,8 @@ fn restarts_and_partitions() {
 /// PersistPartitionUnreliable.
 #[test]
 fn restarts_and_partitions_and_an_unreliable_network() {
-    let (what, config) = (with_restarts(with_partitions(clients(5))), servers(5).unreliable());
+    let what = with_restarts(with_partitions(clients(5)));
+    let config = servers(5).unreliable();
     row(what, &config);
     assert_detects("rsm.new-leader-forgets-replies", &config, |lab| generic(lab, what));
 }

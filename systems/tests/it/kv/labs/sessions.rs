@@ -142,7 +142,8 @@ fn too_many_clients(lab: &Lab) -> Result<(u64, u64)> {
     let most = lab.params.max_sessions;
     let begin = |me: u64| {
         lab.client(async move |handle| {
-            let (mut done, mut unknown) = (Vec::new(), 0);
+            let mut done = Vec::new();
+            let mut unknown = 0;
             for nth in 0..10 {
                 let value = format!("x {me} {nth} y");
                 match try_append(handle, &value).await {
@@ -163,14 +164,16 @@ fn too_many_clients(lab: &Lab) -> Result<(u64, u64)> {
     })?;
     ensure(too_many.get() == most, || format!("there were {} sessions, and {most} may be", too_many.get()))?;
     let value = lab.run(async |handle| handle.get("k").await)?;
-    let (mut succeeded, mut unknown) = (0, 0);
+    let mut succeeded = 0;
+    let mut unknown = 0;
     for client in clients {
         let (done, of_unknown) = lab.wait(client)??;
         for done in &done {
             let times = value.matches(done.as_str()).count();
             ensure(times == 1, || format!("{done:?} is there {times} times"))?;
         }
-        (succeeded, unknown) = (succeeded + done.len() as u64, unknown + of_unknown);
+        succeeded = succeeded + done.len() as u64;
+        unknown = unknown + of_unknown;
     }
     let there = value.matches('y').count() as u64;
     ensure((succeeded..=succeeded + unknown).contains(&there), || format!("{there} of {succeeded} and {unknown}"))?;

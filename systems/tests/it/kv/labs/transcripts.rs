@@ -27,7 +27,8 @@ fn an_append_is_sent_again_and_executed_once() {
         lab.until(ms(1_000), || executed() >= first.map(|first| first + 2))?;
         lab.sleep(ms(20))?;
         lab.say("what the leader says does not reach the client any more");
-        let (from, to) = (vec![lab.servers[leader]], vec![job.node()]);
+        let from = vec![lab.servers[leader]];
+        let to = vec![job.node()];
         let unheard = lab.sim.inject(Fault::OneWay { from, to });
         let before = executed();
         lab.until(ms(1_000), || executed() > before)?;

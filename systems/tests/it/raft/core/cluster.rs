@@ -231,7 +231,8 @@ impl Cluster {
             let Some(core) = &mut server.core else { return };
             let output = core.output();
             if core.is_leader() {
-                let (term, first) = (core.term(), *self.leaders.entry(core.term()).or_insert(id));
+                let term = core.term();
+                let first = *self.leaders.entry(core.term()).or_insert(id);
                 assert_eq!(first, id, "two leaders in term {term}");
             }
             if output.is_empty() {
@@ -260,7 +261,8 @@ impl Cluster {
                 core.compact(applied);
             }
             for want in wanted {
-                let (meta, state) = (server.disk.snapshot.clone(), &server.disk.state);
+                let meta = server.disk.snapshot.clone();
+                let state = &server.disk.state;
                 let offset = if meta.last == want.last { want.offset as usize } else { 0 };
                 let end = (offset + self.config.snapshot_chunk).min(state.len());
                 let data = Bytes::copy_from_slice(&state[offset.min(end)..end]);
@@ -290,7 +292,10 @@ impl Cluster {
 
     pub(crate) fn heal(&mut self) {
         self.cut.clear();
-        (self.lost, self.duplicated, self.delivered, self.written) = (0, 0, 100, 100);
+        self.lost = 0;
+        self.duplicated = 0;
+        self.delivered = 100;
+        self.written = 100;
         for id in self.servers.keys().copied().collect::<Vec<_>>() {
             if self.servers[&id].core.is_none() {
                 self.boot(id);

@@ -148,6 +148,7 @@ fn a_pipeline_out_of_order_sends_nothing_twice() {
         assert!(cluster.until(20, |cluster| cluster.servers.values().all(|server| server.applied.len() == 41)));
         cluster.sent - before
     };
-    let (in_order, out_of_order) = (sent(100), sent(95));
+    let in_order = sent(100);
+    let out_of_order = sent(95);
     assert!(out_of_order < 2 * in_order, "{out_of_order} messages, {in_order} in order");
 }

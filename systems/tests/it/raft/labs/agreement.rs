@@ -137,7 +137,8 @@ fn five_at_a_time(lab: &Lab) -> Result {
             let (_, term) = servers.start(leader, servers.fresh()).await?;
             let jobs: Vec<_> = (0..5)
                 .map(|_| {
-                    let (servers, command) = (servers.clone(), servers.fresh());
+                    let command = servers.fresh();
+                    let servers = servers.clone();
                     task::spawn(async move { (servers.start(leader, command.clone()).await, command) })
                 })
                 .collect();
@@ -257,7 +258,8 @@ fn long_divergent_logs(lab: &Lab) -> Result<u64> {
     (0..5).for_each(|server| lab.cut(server));
     [first, after(1), other].iter().for_each(|&server| lab.join(server));
     let messages = || [first, after(1), other].iter().map(|&of| Ok(lab.status(of)?.messages)).sum::<Result<u64>>();
-    let (began, before) = (lab.now(), messages()?);
+    let began = lab.now();
+    let before = messages()?;
     lab.agree(3)?;
     // Ten heartbeats a second to each of four, of whom two answer.
     let heartbeats = (lab.now() - began).as_millis() as u64 * (4 + 2) / 100;

@@ -37,7 +37,8 @@ pub(crate) fn figure_8(lab: &Lab, then: Then) -> Result {
     lab.say("(c) S5 crashes; S1 is back, and S3 hears of it: who leads brings S3 the old entry");
     lab.crash(s5);
     lab.boot(s1);
-    let (s3, s4) = (rest[usize::from(rest[0] == s5)], rest[2 - usize::from(rest[2] == s5)]);
+    let s3 = rest[usize::from(rest[0] == s5)];
+    let s4 = rest[2 - usize::from(rest[2] == s5)];
     lab.only(&[s1, s2, s3]);
     let leader = lab.leader()?;
     lab.sleep(ms(500));

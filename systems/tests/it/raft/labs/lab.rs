@@ -112,7 +112,8 @@ impl<'a> Lab<'a> {
         let only_commands = !raft.noop && config.voters == n;
         let setup = Rc::new(Setup { config: raft, voters: config.voters, snapshots: config.snapshots });
         let boot = |server: usize| {
-            let (setup, record) = (setup.clone(), record.clone());
+            let setup = setup.clone();
+            let record = record.clone();
             sim.node(&format!("server-{server}"), move || server::boot(setup.clone(), record.clone()))
         };
         let nodes = (0..n).map(boot).collect();
@@ -211,7 +212,8 @@ impl<'a> Lab<'a> {
 
     /// Changes the membership. The index of the entry, if that is begun.
     pub(crate) fn change_members(&self, leader: usize, voters: &[u64], learners: &[u64]) -> Result<Index> {
-        let (voters, learners) = (voters.to_vec(), learners.to_vec());
+        let voters = voters.to_vec();
+        let learners = learners.to_vec();
         let index = self.run(async move |servers| servers.change_members(leader, voters, learners).await)?;
         index.ok_or_else(|| format!("server {leader} does not change the membership"))
     }

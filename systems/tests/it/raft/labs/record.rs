@@ -59,7 +59,8 @@ impl Record {
             None => self.agreed.push(content.clone()),
             Some(agreed) if agreed == content => {}
             Some(agreed) => {
-                let (here, there) = (show(content), show(agreed));
+                let here = show(content);
+                let there = show(agreed);
                 self.wrong.push(format!("entry {index} is {here} at server {server} and {there} elsewhere"));
             }
         }

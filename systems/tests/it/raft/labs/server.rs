@@ -157,7 +157,8 @@ fn answer(raft: &Raft, request: Request) -> Reply {
             }
         }
         Request::Status => {
-            let ((term, leads), traffic) = (raft.status(), raft.traffic());
+            let (term, leads) = raft.status();
+            let traffic = raft.traffic();
             let (log_bytes, _) = raft.size();
             let snapshot = raft.snapshot_index();
             Reply::Status(Status { term, leads, messages: traffic.messages, bytes: traffic.bytes, log_bytes, snapshot })

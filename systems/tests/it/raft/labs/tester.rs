@@ -71,7 +71,8 @@ impl Servers {
     /// Gives the same command to all that run, at the same time. Who took it, in order.
     pub(crate) async fn start_everywhere(self: Rc<Self>, command: Vec<u8>) -> Vec<(usize, Index)> {
         let start = |server: usize| {
-            let (servers, command) = (self.clone(), command.clone());
+            let servers = self.clone();
+            let command = command.clone();
             task::spawn(async move { servers.start(server, command).await })
         };
         let answers: Vec<_> = self.running().into_iter().map(|server| (server, start(server))).collect();

@@ -40,7 +40,8 @@ pub(crate) fn history(seed: u64) -> Vec<Operation<StoreOp, StoreRet>> {
         clients[client] = match clients[client].clone() {
             Doing::Nothing if history.len() == OPERATIONS => Doing::Nothing,
             Doing::Nothing => {
-                let (key, value) = (format!("k{}", below(KEYS)), format!("{};", history.len()));
+                let key = format!("k{}", below(KEYS));
+                let value = format!("{};", history.len());
                 let op = match below(10) {
                     _ if below(100) < SCANS_PERCENT => StoreOp::Scan { from: "k".into(), to: "l".into(), limit: 100 },
                     0..=3 => StoreOp::Get { key },

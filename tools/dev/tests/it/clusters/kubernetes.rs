@@ -80,7 +80,8 @@ fn a_job_that_cannot_run_is_one_error() {
 fn a_shard_that_fails_shows_its_error() {
     project().fails("--volume /var/log", "expected the directory of a sweep");
     // The pods get a directory whose sweep is of another commit.
-    let (project, other) = (project(), project());
+    let other = project();
+    let project = project();
     other.submit(&format!("{PASSING} --tasks 2 --print")).end(0);
     let definition = other.sweep().join("sweep.json");
     fs::write(&definition, fs::read_to_string(&definition).unwrap().replace(r#""commit":""#, r#""commit":"0"#))
@@ -97,9 +98,11 @@ fn a_printed_job_uses_a_directory_of_a_claim() {
     project.submit(&flags).end(0);
     // As if another user than root had submitted it.
     chown(project.sweep(), Some(1234), Some(1234)).unwrap();
-    let (mut print, name) = (project.submit(&flags), project.sweep().file_name().unwrap().to_owned());
+    let mut print = project.submit(&flags);
+    let name = project.sweep().file_name().unwrap().to_owned();
     print.end(0);
-    let (directory, file) = (project.directory.path(), print.output.path().join("out"));
+    let directory = project.directory.path();
+    let file = print.output.path().join("out");
     fs::rename(directory.join(RESULTS), directory.join("nightly")).unwrap();
     let job = shell(&format!(
         "kubectl create -f - >/dev/null <<END

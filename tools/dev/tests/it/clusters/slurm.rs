@@ -61,7 +61,8 @@ fn a_lost_node_loses_no_seed() {
     let job = project.survives(|job, task| {
         let node = field(&format!("{job}_0"), "NodeList").remove(0);
         let parent = |pid: &str| shell(&format!("sed -n 's/^PPid:\\s*//p' /proc/{pid}/status"));
-        let (script, daemon) = (parent(task), fs::read_to_string(cluster().join(format!("{node}.pid"))).unwrap());
+        let script = parent(task);
+        let daemon = fs::read_to_string(cluster().join(format!("{node}.pid"))).unwrap();
         shell(&format!("kill -KILL {} {} {script} {task}", daemon.trim(), parent(&script)));
         // Slurm would notice after five minutes. If the second shard is on this node, two attempts of it now run.
         shell(&format!("scontrol update NodeName={node} State=DOWN Reason=lost"));

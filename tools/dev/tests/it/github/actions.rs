@@ -28,14 +28,16 @@ impl Storage {
         workspace: &Path,
     ) -> Result<BTreeMap<&'static str, String>, String> {
         let mut input = |name: &str| inputs.remove(name).unwrap_or_default();
-        let (mut result, mut outputs) = (Ok(()), BTreeMap::new());
+        let mut result = Ok(());
+        let mut outputs = BTreeMap::new();
         match action {
             "actions/checkout@v7" => {
                 assert_eq!([input("persist-credentials"), input("submodules")], ["false", "true"]);
                 git(workspace, &["clone", "--depth=1", &format!("file://{}", repository.display()), "."]);
             }
             "actions/upload-artifact@v7" => {
-                let (name, mut files) = (input("name"), read(&workspace.join(input("path"))));
+                let name = input("name");
+                let mut files = read(&workspace.join(input("path")));
                 if input("include-hidden-files") != "true" {
                     files.retain(|path, _| !path.iter().any(|part| part.to_string_lossy().starts_with('.')));
                 }
@@ -50,7 +52,9 @@ impl Storage {
                 }
             }
             "actions/download-artifact@v8" => {
-                let (name, pattern, directory) = (input("name"), input("pattern"), workspace.join(input("path")));
+                let name = input("name");
+                let pattern = input("pattern");
+                let directory = workspace.join(input("path"));
                 if pattern.is_empty() {
                     result =
                         self.artifacts.get(&name).map(|files| write(&directory, files)).ok_or(format!("no {name}"));
@@ -63,7 +67,8 @@ impl Storage {
                 }
             }
             "actions/cache/restore@v6" => {
-                let (path, starts) = (input("path"), [input("key"), input("restore-keys")]);
+                let path = input("path");
+                let starts = [input("key"), input("restore-keys")];
                 let latest = |start: &String| self.caches.iter().rfind(|it| it.0.starts_with(start) && it.1 == path);
                 let found = starts.iter().filter(|start| !start.is_empty()).find_map(latest);
                 if let Some((_, _, files)) = found {
@@ -72,7 +77,8 @@ impl Storage {
                 outputs.insert("cache-matched-key", found.map_or(String::new(), |(key, ..)| key.clone()));
             }
             "actions/cache/save@v6" => {
-                let (key, path) = (input("key"), input("path"));
+                let key = input("key");
+                let path = input("path");
                 // A key that is taken and a path that is missing are only warnings.
                 if workspace.join(&path).exists() && self.caches.iter().all(|cache| cache.0 != key) {
                     let files = read(&workspace.join(&path));
@@ -88,7 +94,8 @@ impl Storage {
 
 /// A file, or the files below a directory.
 fn read(path: &Path) -> Files {
-    let (mut files, mut open) = (Files::new(), vec![path.to_owned()]);
+    let mut files = Files::new();
+    let mut open = vec![path.to_owned()];
     let base = if path.is_dir() { path } else { path.parent().unwrap() };
     while let Some(path) = open.pop() {
         if path.is_dir() {

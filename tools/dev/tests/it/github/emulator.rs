@@ -99,7 +99,9 @@ impl GitHub {
     /// Makes a new run of a workflow, and asserts that exactly these jobs fail.
     #[track_caller]
     pub(super) fn run(&mut self, caller: &'static str, faults: &[(&str, Fault)], failing: &[&str]) {
-        (self.caller, self.run, self.attempt) = (caller, self.run + 1, 0);
+        self.caller = caller;
+        self.run += 1;
+        self.attempt = 0;
         self.context = Workflow::called_by(self.repository.path(), caller, self.run).1;
         self.jobs.clear();
         self.storage.artifacts.clear();
@@ -109,7 +111,9 @@ impl GitHub {
     /// Runs the jobs that have not succeeded, and those that need them, as "Re-run failed jobs" does.
     #[track_caller]
     pub(super) fn attempt(&mut self, faults: &[(&str, Fault)], failing: &[&str]) {
-        (self.attempt, self.summary, self.log) = (self.attempt + 1, String::new(), String::new());
+        self.attempt = self.attempt + 1;
+        self.summary = String::new();
+        self.log = String::new();
         self.context.set("github.run_attempt", self.attempt);
         let (workflow, _) = Workflow::called_by(self.repository.path(), self.caller, self.run);
         // The result of each job so far, and whether it ran in this attempt.
@@ -117,7 +121,8 @@ impl GitHub {
         while let Some((name, job)) = workflow.jobs.iter().find(|(name, job)| {
             !ended.contains_key(name.as_str()) && job.needs().iter().all(|need| ended.contains_key(need))
         }) {
-            let (mut result, mut has_run) = ("skipped", false);
+            let mut result = "skipped";
+            let mut has_run = false;
             if self.context.allows(job.condition.as_deref(), job.needs().iter().all(|need| ended[need].0 == "success"))
             {
                 result = "success";

@@ -63,7 +63,8 @@ fn new_crate_from_git() -> GitHub {
 
 impl GitHub {
     fn commit(&self, file: &str, text: &str) {
-        let (repository, file) = (self.repository.path(), self.repository.path().join(file));
+        let repository = self.repository.path();
+        let file = self.repository.path().join(file);
         fs::create_dir_all(file.parent().unwrap()).unwrap();
         fs::write(file, text).unwrap();
         for args in [&["init"][..], &["add", "--all"], &["commit", "--message=a change"]] {

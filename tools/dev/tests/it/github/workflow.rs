@@ -63,7 +63,8 @@ impl Workflow {
         let caller: Value = serde_norway::from_str(&read(caller)).unwrap();
         let call = &caller["jobs"]["sweep"];
         let workflow: Workflow = serde_norway::from_str(&read(call["uses"].as_str().unwrap())).unwrap();
-        let (given, mut context) = (call["with"].as_object().unwrap(), Context::default());
+        let given = call["with"].as_object().unwrap();
+        let mut context = Context::default();
         context.set("github.run_id", run);
         let inputs = workflow.on["workflow_call"]["inputs"].as_object().unwrap();
         assert!(given.keys().all(|name| inputs.contains_key(name)), "{given:?}");

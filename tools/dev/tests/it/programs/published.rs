@@ -45,7 +45,8 @@ fn limits_are_found_shrunk_and_explained() {
         let seed = swept.first_failure()["seed"].take();
         println!("{name}: found with seed {seed} in {cpu_seconds} CPU seconds");
 
-        let (scenario, minimal) = (dst.file("swept.toml"), dst.file("minimal.toml"));
+        let scenario = dst.file("swept.toml");
+        let minimal = dst.file("minimal.toml");
         let shrunk = dst.run(&format!("shrink {scenario} {seed} --for 1m --output {minimal} --json")).expect(0).json();
         assert!(shrunk["signature"].as_str().unwrap().starts_with(signature), "{name}: {shrunk}");
         dst.assert_narrative(&minimal, causes);

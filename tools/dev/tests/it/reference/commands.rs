@@ -8,7 +8,8 @@ use crate::examples::help_texts;
 pub(super) fn generate() -> String {
     // A `dst` that finds itself in PATH does not call itself `cargo dst`. Help in a pipe has a fixed width.
     let texts = help_texts(Path::new(env!("CARGO_BIN_EXE_dst")).parent());
-    let (mut overview, mut sections) = (Vec::new(), String::new());
+    let mut overview = Vec::new();
+    let mut sections = String::new();
     for (words, help) in &texts {
         let name = format!("`{}`", format!("dst {}", words.join(" ")).trim_end());
         let level = if words.len() > 1 { "###" } else { "##" };

@@ -108,8 +108,10 @@ fn a_number_out_of_its_bounds_is_an_error() {
     // The built-in systems come last, and have keys without defaults.
     for system in listing["systems"].as_array().unwrap().iter().take_while(|system| system["name"] != "programs") {
         for parameter in system["parameters"].as_array().unwrap() {
-            let (name, key) = (system["name"].as_str().unwrap(), parameter["name"].as_str().unwrap());
-            let (min, max) = (&parameter["min"], &parameter["max"]);
+            let name = system["name"].as_str().unwrap();
+            let key = parameter["name"].as_str().unwrap();
+            let min = &parameter["min"];
+            let max = &parameter["max"];
             let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             for value in [beyond(min, -1), beyond(max, 1)].into_iter().flatten() {
                 let path = directory.path().join(format!("{}.toml", expected.len()));

@@ -204,7 +204,8 @@ impl Case {
 /// time, because its number survives more changes to the run.
 fn thaw(fault: &mut FaultEntry, observations: &Observations) {
     if let Some(when) = fault.at.zip(fault.when.as_ref()).and_then(|(at, when)| observations.observed(at, when)) {
-        (fault.at, fault.when) = (None, Some(when));
+        fault.at = None;
+        fault.when = Some(when);
     }
     fault.name = None;
     unwrap_singletons(&mut fault.what);

@@ -43,7 +43,9 @@ impl LikelihoodArgs {
         failure: &'a Failure,
         batch: &Batch,
     ) -> Result<Chart<'a>> {
-        let (seed, only, tries) = (report.seed, self.only, self.tries.into());
+        let seed = report.seed;
+        let only = self.only;
+        let tries = self.tries.into();
         let samples = Search { subject: &origin.subject, seed, failure, only, tries }.measure(batch)?;
         Ok(Chart { samples, tries, failure, faults: &report.faults, only, replay: origin.command("replay") })
     }

@@ -269,7 +269,8 @@ impl Test {
     /// anomalies.
     fn network(&self) -> Result<Table> {
         let Some(ms @ 1..) = self.latency.map(u64::from) else { return Ok(Table::new()) };
-        let (mean, twice) = (format!("{ms}ms"), format!("{}ms", 2 * ms));
+        let mean = format!("{ms}ms");
+        let twice = format!("{}ms", 2 * ms);
         let latency = match self.latency_dist.as_deref() {
             Some("uniform") => toml! { uniform = ["0ms", twice] },
             Some("exponential") => toml! { exponential = { min = "0ms", mean = mean } },
@@ -291,7 +292,8 @@ impl Test {
             max_down = "all"
         };
         let requests = WorkloadEntry { name: "requests".to_owned(), args: toml! { rate = rate }, ..Default::default() };
-        let (system, network) = (self.system()?, self.network()?);
+        let system = self.system()?;
+        let network = self.network()?;
         let mut file = ScenarioFile { system, run, network, workloads: vec![requests], ..ScenarioFile::default() };
 
         // On average, a fault begins once in an interval and lasts for half of one. The period is drawn from 0.1 to

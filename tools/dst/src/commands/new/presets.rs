@@ -126,7 +126,8 @@ mod tests {
     #[test]
     fn only_the_date_of_a_preset_changes_for_the_server_of_the_distribution() {
         for name in presets().names() {
-            let (mut preset, mut new) = (load(name).unwrap().source().parse::<Table>().unwrap(), whole(name, &[]));
+            let mut preset = load(name).unwrap().source().parse::<Table>().unwrap();
+            let mut new = whole(name, &[]);
             let date = |scenario: &mut Table| scenario["run"].as_table_mut().unwrap().remove("date");
             assert_ne!(date(&mut preset), date(&mut new));
             assert_eq!(preset, new);

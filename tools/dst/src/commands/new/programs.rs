@@ -69,7 +69,9 @@ pub(super) fn for_command(server: &ServerArgs) -> Result<ScenarioFile> {
         return Err(BadInput::error("expected the command of a server, found none", help));
     };
     let client = client_role(server.client.as_deref().unwrap_or("connect"), port);
-    let (command, args, date) = (command.as_str(), args.to_vec(), tomorrow());
+    let command = command.as_str();
+    let args = args.to_vec();
+    let date = tomorrow();
     let system = toml! {
         name = SYSTEM
         roles.server = { command = command, args = args, publish = [port], ready.port = port }

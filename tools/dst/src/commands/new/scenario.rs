@@ -64,7 +64,9 @@ pub(super) fn crashes(entry: &Entry<'_>) -> Result<ScenarioFile> {
     let system = &entry.description;
     let target = main_role(instance.as_ref());
     let RunTable { main, quiet, .. } = RunTable::default();
-    let (main, quiet, any) = (main.to_string(), quiet.to_string(), format!("random({target})"));
+    let main = main.to_string();
+    let quiet = quiet.to_string();
+    let any = format!("random({target})");
     let examples = ScenarioFile {
         system: optional_parameters(instance.as_ref(), &needed),
         run: toml! { main = main quiet = quiet },

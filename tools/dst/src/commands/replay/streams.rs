@@ -45,7 +45,8 @@ impl Streams {
         flag::register(SIGINT, is_interrupted.clone())?;
 
         let (activity, receiver) = mpsc::sync_channel(1);
-        let (console, of_watcher) = (console.clone(), console.clone());
+        let of_watcher = console.clone();
+        let console = console.clone();
         thread::spawn(move || report_silence(&receiver, &of_watcher));
         Ok(Streams { settings: tcgetattr(&files[0]).ok(), files, is_interrupted, activity, console })
     }

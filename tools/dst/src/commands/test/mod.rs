@@ -229,7 +229,9 @@ pub(crate) fn run(args: &TestArgs, registry: &Registry<'_>, console: &Console, w
     let mut all = Vec::new();
     let exit = args.settings(directory, plan.time_limit, programs).and_then(|settings| {
         provide_variables(settings.secret_env.clone());
-        let (is_together, lasts, bundles) = (args.together, args.lasts, args.bundles.create()?);
+        let is_together = args.together;
+        let lasts = args.lasts;
+        let bundles = args.bundles.create()?;
         let shard = args.shard.filter(|_| args.seeds.is_none());
         Execution { plan, settings: &settings, shard, trial, console, is_together, lasts, bundles }.run(&mut all)
     });

@@ -166,7 +166,8 @@ mod tests {
         let plan = plan(0..u64::MAX, Some(HOUR));
         let mut schedule = Schedule::new(&plan);
         let took = |job: &Job| 10_u64.pow(job.run.scenario as u32);
-        let (mut used, mut now) = (vec![0; 3], 0);
+        let mut used = vec![0; 3];
+        let mut now = 0;
         let mut running: Vec<(u64, Job)> = Vec::new();
         for _ in 0..runs {
             while running.len() < jobs {
@@ -186,7 +187,8 @@ mod tests {
     fn limited_time_is_shared_fairly() {
         for jobs in [1, 2, 7] {
             let used = used(jobs, 20_000);
-            let (least, most) = (used.iter().min().unwrap(), used.iter().max().unwrap());
+            let least = used.iter().min().unwrap();
+            let most = used.iter().max().unwrap();
             assert!(most - least <= 100 * (jobs as u64 + 1), "{used:?} with {jobs} jobs");
         }
     }

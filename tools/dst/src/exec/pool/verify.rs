@@ -225,16 +225,20 @@ mod tests {
     fn a_limit_that_ends_only_one_side_is_no_nondeterminism() {
         let ended = |(outcome, kind): &(Outcome, Option<FailureKind>)| {
             let mut report = Report::new("a.toml", "kv", 1);
-            (report.outcome, report.failure) = (*outcome, kind.clone().map(|kind| Failure::new(kind, 0, "")));
+            report.outcome = *outcome;
+            report.failure = kind.clone().map(|kind| Failure::new(kind, 0, ""));
             RunResult::Ended(Box::new(report))
         };
-        let (pass, bug) = (&(Outcome::Pass, None), &(Outcome::Fail, Some(FailureKind::Runaway)));
-        let (slow, hang) = (&(Outcome::Unknown, Some(TIMEOUT)), &(Outcome::Fail, Some(HANG)));
+        let pass = &(Outcome::Pass, None);
+        let bug = &(Outcome::Fail, Some(FailureKind::Runaway));
+        let slow = &(Outcome::Unknown, Some(TIMEOUT));
+        let hang = &(Outcome::Fail, Some(HANG));
         for (a, b, expected) in
             [(slow, pass, slow), (hang, pass, slow), (hang, slow, slow), (slow, bug, bug), (hang, hang, hang)]
         {
             for (one, other) in [(a, b), (b, a)] {
-                let (mut first, mut second) = (InProcess::on(Side::First, &[]), InProcess::on(Side::Second, &[]));
+                let mut first = InProcess::on(Side::First, &[]);
+                let mut second = InProcess::on(Side::Second, &[]);
                 let result = compare(&mut first, &mut second, Run { scenario: 0, seed: 1 }, ended(one), ended(other));
                 let report = result.into_report().unwrap();
                 assert_eq!(

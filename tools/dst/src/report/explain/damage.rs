@@ -26,7 +26,8 @@ impl Damage {
     /// `None` if the run has passed, or its failure is of another kind.
     pub(super) fn of(run: &Recording) -> Option<Damage> {
         let failure = run.failure()?;
-        let (missed, history) = (failure.missed()?, run.report.history.as_deref()?);
+        let missed = failure.missed()?;
+        let history = run.report.history.as_deref()?;
         // A checker treats an initial value as a write, but no client has made it, so it is not found in the history.
         let mut writes: Vec<usize> = missed.writes.iter().filter_map(|write| find(history, *write)).collect();
         sort::ascending(&mut writes);

@@ -258,7 +258,8 @@ mod tests {
         assert_eq!((bars.len(), points.len()), (3, 3));
         let mut last = 0;
         for (bar, point) in bars.into_iter().zip(points) {
-            let (from, x) = (numbers(bar, "x"), numbers(point, "cx"));
+            let from = numbers(bar, "x");
+            let x = numbers(point, "cx");
             assert!((from..=from + numbers(bar, "width")).contains(&x) && x > last, "{page}");
             last = x;
         }

@@ -56,7 +56,8 @@ impl Record<'_> {
 
         // A line counts as reached if any executable has reached it.
         sort::ascending(&mut self.lines);
-        let (mut found, mut hit) = (0, 0);
+        let mut found = 0;
+        let mut hit = 0;
         for copies in self.lines.chunk_by(|(line, _), (next, _)| line == next) {
             let (line, _) = copies[0];
             let count = u32::from(copies.iter().any(|(_, is_reached)| *is_reached));

@@ -257,7 +257,8 @@ pub(crate) fn junit(all: &[Results], error: Option<&anyhow::Error>) -> Result<St
             TestStatus::NoHarness => skipped(NO_HARNESS),
             TestStatus::Unknown(why) => junit::non_success(NonSuccessKind::Error, "unknown", why, ""),
             TestStatus::Failed { seeds, bugs } => {
-                let (signature, details) = (&bugs[0].failure.signature, describe_bugs(test, bugs));
+                let signature = &bugs[0].failure.signature;
+                let details = describe_bugs(test, bugs);
                 junit::non_success(NonSuccessKind::Failure, signature, &share(test, *seeds), &details)
             }
         };

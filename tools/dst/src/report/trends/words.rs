@@ -76,7 +76,8 @@ pub(super) fn tally(trends: &Trends) -> String {
 /// Describes the state of a bug that is not fixed, and its first commit. The result contains no text from the code
 /// under test, so it needs no escaping.
 pub(crate) fn since(bug: &Bug) -> String {
-    let (state, first) = (state(bug.state), commit(&bug.first_commit));
+    let state = state(bug.state);
+    let first = commit(&bug.first_commit);
     match &bug.back_commit {
         Some(back) if bug.state != State::Back => {
             format!("{state}, back since {}, first seen at {first}", commit(back))

@@ -26,7 +26,9 @@ pub(super) fn call(command: &mut Command, input: &str, stop: &Stop) -> Result<St
 
     // The streams are files. A pipe could fill up, and reading it to its end would wait for any process that the client
     // leaves behind.
-    let (mut stdin, stdout, stderr) = (tempfile::tempfile()?, tempfile::tempfile()?, tempfile::tempfile()?);
+    let mut stdin = tempfile::tempfile()?;
+    let stdout = tempfile::tempfile()?;
+    let stderr = tempfile::tempfile()?;
     stdin.write_all(input.as_bytes())?;
     stdin.rewind()?;
     // Ctrl-C must not reach the client: a job could be submitted without its name being known.

@@ -122,7 +122,9 @@ impl<'a> Kubernetes<'a> {
 impl Engine for Kubernetes<'_> {
     fn job_file(&self) -> String {
         let Kubernetes { job, image, volume, owner: (user, group), .. } = self;
-        let (sweep, tasks, cpus) = (&job.directory.name, job.shards.len(), job.cpus);
+        let sweep = &job.directory.name;
+        let tasks = job.shards.len();
+        let cpus = job.cpus;
 
         // JSON is valid YAML, so `json!` is used to quote arbitrary text.
         let (source, within) = match volume.split_once('/').unwrap_or((volume, "")) {
@@ -133,7 +135,8 @@ impl Engine for Kubernetes<'_> {
 
         let mut arguments = job.arguments(job.directory.within(Path::new(MOUNT)).display().to_string());
         arguments.push("$(JOB_COMPLETION_INDEX)".to_owned());
-        let (image, arguments) = (json!(image), json!(arguments));
+        let image = json!(image);
+        let arguments = json!(arguments);
         let deadline = match job.minutes() {
             Some(minutes) => format!("\n      activeDeadlineSeconds: {}", minutes * 60),
             None => String::new(),

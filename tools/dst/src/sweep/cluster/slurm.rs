@@ -120,7 +120,8 @@ impl Engine for Slurm<'_> {
 
         let further = |(first, array): &(usize, String)| format!("# Also submit: sbatch {array} FILE {first}\n");
         let further: String = parts[1..].iter().map(further).collect();
-        let (sweep, project) = (quoted(&self.directory), quoted(&self.project));
+        let sweep = quoted(&self.directory);
+        let project = quoted(&self.project);
         let program = self.program.file_name().unwrap_or_default().display();
         let arguments = self.job.arguments("\"$sweep\"".to_owned()).join(" ");
         format!(

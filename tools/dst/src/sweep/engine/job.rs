@@ -73,7 +73,8 @@ enum Submitter {
 ///
 /// If there are more shards than runs.
 pub(super) fn check_size(definition: &Definition) -> Result<()> {
-    let (shards, runs) = (definition.request.shards, definition.plan(Shard::WHOLE).total());
+    let shards = definition.request.shards;
+    let runs = definition.plan(Shard::WHOLE).total();
     if shards > runs {
         let title = format!("expected at most one shard for each run, found {shards} shards for {runs}");
         return Err(BadInput::error(title, "lower --tasks, or raise --seeds"));

@@ -219,7 +219,8 @@ impl Local<'_> {
 
     /// Asks for a file that the snapshot lacks, and returns the error with which the shard stops.
     fn request_missed_file(&self, missed: &Missed, directory: &SweepDirectory) -> anyhow::Error {
-        let (scenario, file) = (&self.definition.scenarios[missed.scenario].path, missed.file.display());
+        let scenario = &self.definition.scenarios[missed.scenario].path;
+        let file = missed.file.display();
         let title = format!("seed {} of `{scenario}` reads `{file}`, which was not copied for the shards", missed.seed);
         let help = "rerun the `cargo dst sweep` command, which copies the file and resumes the shard";
         match directory.save_missed(self.part().index, missed) {

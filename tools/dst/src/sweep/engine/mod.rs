@@ -113,7 +113,8 @@ impl<'a> Sweep<'a> {
         match &options.place {
             Place::Host { shard, results, refresh } => {
                 let directory = results.as_ref().map(|results| self.directory_in(results)).transpose()?;
-                let (directory, shard) = (directory.as_ref(), *shard);
+                let directory = directory.as_ref();
+                let shard = *shard;
                 let local = Local { definition, subjects, registry, directory, shard, minimums, batch, listener };
                 let mut summary = local.run()?;
                 if *refresh {

@@ -57,7 +57,8 @@ pub(super) fn named<'a>(
             && planted.is_empty()
             && !replay.planted.is_empty()
         {
-            let (path, flags) = (scenario.path(), text::planted_flags(&replay.planted));
+            let path = scenario.path();
+            let flags = text::planted_flags(&replay.planted);
             observer.say(&format!("a sweep ignores `[replay]` of {path}; for its planted bugs add{flags}\n"));
         }
     }
@@ -140,7 +141,8 @@ pub(super) fn of<'a>(
     executables::adopt(expected);
     for (name, found) in executables(&subjects, observer)? {
         if let Some(Built { hash, .. }) = expected.get(&name).filter(|built| built.hash != found.hash) {
-            let (path, hashes) = (found.path.display(), format!("expected the hash {hash}, found {}", found.hash));
+            let path = found.path.display();
+            let hashes = format!("expected the hash {hash}, found {}", found.hash);
             let help = "give all machines the same file at the same path, or start a new sweep";
             return Err(BadInput::error(format!("`{path}` is not the executable of `{sweep}`: {hashes}"), help));
         }

@@ -131,7 +131,8 @@ fn reject_stray(ours: &SweepDirectory, other: &SweepDirectory) -> Result<()> {
     if ours.definition.runs_identity() != other.definition.runs_identity() {
         return Ok(());
     }
-    let (here, there) = (ours.begun(), other.begun());
+    let here = ours.begun();
+    let there = other.begun();
     // If both have begun the same shard, they are two separate sweeps.
     if !here.is_disjoint(&there) {
         return Ok(());

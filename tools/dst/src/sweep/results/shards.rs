@@ -147,7 +147,8 @@ impl SweepDirectory {
 
     /// Reads the file of a shard that takes precedence.
     fn read<T>(&self, index: u64, decode: impl Fn(GzDecoder<File>) -> bincode::Result<(Head, T)>) -> Result<State<T>> {
-        let (mut state, mut most_bugs) = (State::Missing, 0);
+        let mut state = State::Missing;
+        let mut most_bugs = 0;
         // A shard that ends writes its final file before it removes the partial one. Reading them in this order thus
         // finds at least one of them, even if the shard ends meanwhile.
         for extension in [PART, DONE] {

@@ -231,7 +231,8 @@ impl Trial<'_> {
         let with = |milliseconds| Case { stall: Some(lasting(milliseconds)), ..case };
 
         // Bisect between a length with which the seed passes and one with which it fails, both in milliseconds.
-        let (mut passing, mut failing) = (0, stall.nanos() / MILLISECOND);
+        let mut passing = 0;
+        let mut failing = stall.nanos() / MILLISECOND;
         while failing - passing > (failing / PRECISION_DIVISOR).max(1) {
             // The geometric mean finds a short stall in as few runs as a long one.
             let middle = (passing * failing).isqrt().max(passing + 1);

@@ -60,7 +60,8 @@ impl Cargo {
         };
         if target.has_harness {
             let list = |flags| list(&suite, &target.path, settings, flags);
-            let (all, ignored) = (list(&[])?, list(&["--ignored"])?);
+            let all = list(&[])?;
+            let ignored = list(&["--ignored"])?;
             let listed = |name: &String| {
                 let is_left_out = self.ignored == Ignored::LeftOut && ignored.contains(name);
                 ListedTest { name: name.clone(), left_out: is_left_out.then_some(LeftOut::Ignored) }

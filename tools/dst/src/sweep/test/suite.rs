@@ -207,7 +207,8 @@ impl<'a> Case<'a> {
         if self.settings.varies_loopback {
             network.extend(toml! { delay_loopback = { chance = 0.5 } });
         }
-        let (system, run) = (self.system_table()?, self.run_table());
+        let system = self.system_table()?;
+        let run = self.run_table();
         let start =
             || WorkloadEntry { name: toolchains::test::START.into(), phase: Phase::Setup, ..Default::default() };
         let workloads = Vec::from_iter(self.shares_start.then(start));

@@ -510,7 +510,8 @@ impl<'a> Trial<'a> {
     /// The status of a test of which some seeds have failed.
     fn judge_failures(&self, case: Case<'_>, findings: &mut Findings) -> Result<TestStatus> {
         let may_be_unsupported = findings.may_be_unsupported();
-        let (passed, failed) = (findings.passed, std::mem::take(&mut findings.failed));
+        let passed = findings.passed;
+        let failed = std::mem::take(&mut findings.failed);
         let first = &failed[0];
         let task = &self.task(case.with_stall_of(first))?;
         if matches!(failure_of(first).kind, FailureKind::Program { how: ProgramFailure::CannotLoad, .. }) {

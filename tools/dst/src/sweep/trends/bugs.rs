@@ -257,7 +257,8 @@ impl<'a> Episode<'a> {
 
     /// Evaluates the commits after the episode. There must be at least one.
     fn absence(&self, commits: &[Commit]) -> Absence {
-        let (later, end) = (self.commits.end, commits.len());
+        let later = self.commits.end;
+        let end = commits.len();
         // The number of later commits after which the evidence was not yet enough. It is found by binary search.
         let too_early = Vec::from_iter(later..end).partition_point(|at| !evidence::is_fixed(&self.trials(at + 1)));
         let fixed = commits.get(later + too_early);

@@ -87,7 +87,8 @@ pub(super) fn missing_seeds(trials: &[Trial], gets_seeds: &[bool]) -> u64 {
         let with = |(trial, gets): (&Trial, &bool)| Trial { after: trial.after + more * u64::from(*gets), ..*trial };
         is_fixed(&trials.iter().zip(gets_seeds).map(with).collect::<Vec<_>>())
     };
-    let (mut least, mut enough) = (0, u64::MAX / 2);
+    let mut least = 0;
+    let mut enough = u64::MAX / 2;
     while least < enough {
         let middle = least.midpoint(enough);
         if is_enough(middle) { enough = middle } else { least = middle + 1 }
@@ -144,7 +145,8 @@ mod tests {
         let mut worst: f64 = 0.0;
         for (n, m) in [(1, 19), (10, 5), (100, 100), (100, 1900), (1000, 50)] {
             for rate in (1..400).map(|step| 0.97_f64.powi(step) / 3.0) {
-                let (mut of_k, mut wrong) = ((1.0 - rate).powi(n), 0.0);
+                let mut of_k = (1.0 - rate).powi(n);
+                let mut wrong = 0.0;
                 for k in 1..=n {
                     of_k *= f64::from(n - k + 1) / f64::from(k) * rate / (1.0 - rate);
                     if is_fixed(&[trial(k as u64, n as u64, m as u64)]) {

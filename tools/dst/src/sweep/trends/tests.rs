@@ -74,7 +74,8 @@ fn a_discarded_experiment_fixes_nothing() {
 #[test]
 fn a_bug_is_back_only_after_it_was_fixed() {
     let of = |end| bug(&[sweep(1, 0..100, 1), sweep(2, 100..end, 0), sweep(3, 5000..5100, 2)]);
-    let (ongoing, back) = (of(1999), of(2000));
+    let ongoing = of(1999);
+    let back = of(2000);
     assert_eq!((ongoing.state, ongoing.failed_seeds, ongoing.seeds), (State::Ongoing, 3, 2099));
     assert_eq!((back.state, back.failed_seeds, back.seeds), (State::Back, 2, 100));
     let later = bug(&[sweep(1, 0..100, 1), sweep(2, 100..2000, 0), sweep(3, 0..9, 1), sweep(4, 0..9, 1)]);
@@ -119,7 +120,8 @@ fn an_edit_is_named_unless_it_came_after_the_evidence() {
 
 #[test]
 fn commits_are_ordered_by_their_time_and_not_by_that_of_their_sweeps() {
-    let (old, new) = (sweep(1, 9000..9100, 20), sweep(2, 0..100, 0));
+    let old = sweep(1, 9000..9100, 20);
+    let new = sweep(2, 0..100, 0);
     assert_eq!(bug(&[new.clone(), old.clone()]).state, State::Fixed);
     // The summary of the old commit's sweep tells the state at that commit.
     let context = Context::new(&old, vec![new, old.clone()], Vec::new());

@@ -83,7 +83,9 @@ impl SweepVerdict {
 
 /// Counts failures of runs and `unmet` expectations of the sweep by kind: `2 distinct bugs, 1 unmet expectation`.
 pub(crate) fn counted<'a>(failures: impl IntoIterator<Item = &'a Failure>, unmet: usize) -> String {
-    let (mut bugs, mut unknown, mut unmet) = (0, 0, unmet as u64);
+    let mut bugs = 0;
+    let mut unknown = 0;
+    let mut unmet = unmet as u64;
     for failure in failures {
         match SweepVerdict::of(failure) {
             SweepVerdict::Bug => bugs += 1,

@@ -23,7 +23,8 @@ fn writing(lines: &str, rest: &str) -> String {
 
 #[test]
 fn a_sweep_and_its_shards_list_what_no_run_has_hit() {
-    let (lucky, unlucky) = (lines(&[r#""Sometimes""#]), lines(&[r#"false,"display_type":"Sometimes""#]));
+    let lucky = lines(&[r#""Sometimes""#]);
+    let unlucky = lines(&[r#"false,"display_type":"Sometimes""#]);
     let scenario = writing(&format!("{{ one_of = [{lucky}, {unlucky}] }}"), "");
     let whole = on(&scenario, "sweep FILE --seeds 6 --json").expect(Exit::Passed).last();
     let missed = |name, kind, line| json!({ "name": name, "kind": kind, "at": format!("src/main.rs:{line}") });
@@ -93,8 +94,8 @@ fn a_failure_ends_the_run_unless_it_is_known() {
 fn a_supervisor_restarts_a_program_whose_thread_has_panicked() {
     let flaky = CACHE.replace("roles.server", "roles.flaky").replace("\"cache\"", "\"panics\", \"thread\"");
     let directory = tempfile::tempdir().unwrap();
-    let (header, path) =
-        (super::programs::HEADER.replace("[run]", "[run]\npanics = 'restart'"), directory.path().join("s.toml"));
+    let header = super::programs::HEADER.replace("[run]", "[run]\npanics = 'restart'");
+    let path = directory.path().join("s.toml");
     std::fs::write(&path, format!("{header}{CACHE}{flaky}{REDIS}[expect.run]\n'panic.restarted' = 3")).unwrap();
     let trace = dst(&format!("replay {} 1 --kind panic", path.display())).expect(Exit::Passed).out;
     assert_has(&trace, &["panicked at src/bin/subject/panics.rs:8:5: first"]);

@@ -144,7 +144,8 @@ fn the_files_of_the_user_move_to_the_new_bundle() {
     let out = tempfile::tempdir().unwrap();
     let bundle = bundle_in(out.path());
     let text = |name: &str| fs::read_to_string(bundle.join(name)).expect(name);
-    let (readme, count) = (text("README.md"), files(&bundle).len());
+    let readme = text("README.md");
+    let count = files(&bundle).len();
     fs::create_dir_all(bundle.join("tries/empty")).unwrap();
     std::os::unix::fs::symlink("/dev/zero", bundle.join("link")).unwrap();
     for (name, notes) in [("notes.txt", "added"), ("tries/1.txt", "below"), ("README.md", "first")] {

@@ -31,7 +31,8 @@ fn all_errors_and_warnings_of_all_files_are_shown() {
     ];
     assert_eq!(diagnostics.len(), expected.len() + 1);
     for (found, (level, file, line, subject)) in diagnostics.iter().zip(expected) {
-        let (path, title) = (format!("tests/others/{file}.toml"), found["title"].as_str().unwrap());
+        let path = format!("tests/others/{file}.toml");
+        let title = found["title"].as_str().unwrap();
         assert!(found["level"] == level && found["path"] == path && found["line"] == line, "{found}");
         assert_has(title, &[subject]);
         assert_has(&ended.out, &[&format!("{level}: {title}"), &format!("--> {path}:{line}:")]);

@@ -115,7 +115,8 @@ fn errors_are_shown_with_their_line() {
 #[test]
 fn an_exported_history_is_judged() {
     let directory = tempfile::tempdir().unwrap();
-    let (lines, edn) = (directory.path().join("run.jsonl"), directory.path().join("run.edn"));
+    let lines = directory.path().join("run.jsonl");
+    let edn = directory.path().join("run.edn");
     let line = |process: u32, argument: &Value, result: &Value, from: u64, to: u64| {
         json!({
             "process": process, "node": format!("client-{process}"), "kind": "transaction", "argument": argument,
@@ -157,7 +158,8 @@ impl System for Local {
                     cx.invoke(CounterOp::Read).ok(CounterRet::Value(0));
                     continue;
                 }
-                let (read, write) = (cx.invoke(RegisterOp::Read), cx.invoke(RegisterOp::Write { value }));
+                let read = cx.invoke(RegisterOp::Read);
+                let write = cx.invoke(RegisterOp::Write { value });
                 time::sleep(Duration::from_millis(1)).await;
                 write.ok(RegisterRet::Done);
                 read.ok(RegisterRet::Value(Some(value)));

@@ -47,7 +47,8 @@ fn files_are_compared_too() {
         fs::write(file(&format!("{name}.txt")), events.join("\n") + "\n").unwrap();
     }
     for end in ["toml", "txt"] {
-        let (a, b) = (file(&format!("a.{end}")), file(&format!("b.{end}")));
+        let a = file(&format!("a.{end}"));
+        let b = file(&format!("b.{end}"));
         assert!(dst(&format!("explain {a} --diff {a}")).expect(Exit::Passed).out.contains("both have the same events"));
         assert!(dst(&format!("explain {a} --diff {b}")).expect(Exit::Passed).out.contains("the traces diverge"));
     }
@@ -85,7 +86,8 @@ fn likelihood_counts_failures_and_names_a_passing_run() {
 #[test]
 fn other_draws_begin_at_their_moment() {
     let run = |flags: &str| dst(&format!("replay tests/scenarios/calm.toml 7 --trace --verbose {flags}")).out;
-    let (before, after) = (run(""), run("--reseed-at 400ms:1"));
+    let before = run("");
+    let after = run("--reseed-at 400ms:1");
     let same = before.lines().zip(after.lines()).take_while(|(one, other)| one == other).last().unwrap().0;
     let time: f64 = same.split_whitespace().next().unwrap().trim_end_matches('s').parse().unwrap();
     assert!((0.3..0.6).contains(&time), "{same}");

@@ -141,7 +141,8 @@ fn only_the_swarm_of_an_application_draws_these_faults_and_its_dependencies_get_
             (0..6).map(|seed| on(&scenario, &format!("check FILE --plan --seed {seed}")).expect(Exit::Passed).out),
         )
     };
-    let (usual, application) = (plans(""), plans("application = ['api']"));
+    let usual = plans("");
+    let application = plans("application = ['api']");
     for fault in ["errno E", "reset the message", " <-> ", "dns ", "readdress "] {
         assert_has(&application, &[fault]);
         assert_lacks(&usual, fault);

@@ -232,7 +232,8 @@ fn a_bug_that_only_shifts_the_draws_is_switched_off() {
         let lines = directory.dst(&format!("sweep @/s.toml --seeds 16 --json {flags}"), Exit::BugFound).json();
         lines.iter().filter(|line| line["type"] == "failure").map(|line| line["seed"].clone()).collect()
     };
-    let (alone, both) = (failing("--planted twins.seldom"), "--planted twins.seldom --planted twins.draws");
+    let alone = failing("--planted twins.seldom");
+    let both = "--planted twins.seldom --planted twins.draws";
     let seed = failing(both).into_iter().find(|seed| !alone.contains(seed)).unwrap();
     let shrunk = directory.shrink(&format!("{seed} {both}"));
     assert_eq!(shrunk["planted"], json!(["twins.seldom"]));

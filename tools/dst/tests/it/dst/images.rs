@@ -61,7 +61,8 @@ fn replay_and_sweep_say_whether_all_states_were_opened() {
     ] {
         let case = Case::new(forgets, &states(bound));
         for (command, words) in [("replay @/store.toml 1", of_run), ("sweep @ --seeds 2 --verify", of_sweep)] {
-            let (text, json) = (case.dst(command), case.dst(&format!("{command} --json")).last());
+            let text = case.dst(command);
+            let json = case.dst(&format!("{command} --json")).last();
             let Value::Object(states) = &json["crash_states"] else { panic!("{json}") };
             let line = format!("{} opened at {} points; {words}", states["opened"], states["points"]);
             assert_eq!(text.after("crash states: "), line);

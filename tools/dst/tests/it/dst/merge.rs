@@ -74,7 +74,8 @@ fn the_sum_of_the_shards_is_what_one_sweep_says() {
         for of in SHARDS.into_iter().filter(|of| *of == own || seeds::is_search()) {
             let sum = Results::of(flags, of).dst("merge @ --json");
             assert_eq!(sum.exit, whole.exit, "{flags}: {}", sum.err);
-            let (mut sum, mut whole) = (lasting(&sum), lasting(&whole));
+            let mut sum = lasting(&sum);
+            let mut whole = lasting(&whole);
             for summary in [&mut sum, &mut whole] {
                 // What is different between two runs of such a seed is different in every sweep.
                 for harness in summary["harness"].as_array_mut().unwrap() {
@@ -213,12 +214,14 @@ fn a_partial_merge_has_its_bugs_and_names_the_commands_that_complete_it() {
 fn the_results_of_a_shard_do_not_grow_with_its_passing_runs() {
     // Of so many shards, this one has one seed of those that count for the metrics.
     let bytes = |runs: u64| {
-        let (results, seeds) = (Results::new(), runs * 50_000);
+        let results = Results::new();
+        let seeds = runs * 50_000;
         let line = format!("sweep tests/scenarios/calm.toml --seeds {seeds} --shard slice:1/50000 --results @ --json");
         assert_eq!(results.dst(&line).expect(Exit::Passed).last()["passed"], runs);
         fs::metadata(results.file("1.done")).unwrap().len()
     };
-    let (few, many) = (bytes(10), bytes(500));
+    let few = bytes(10);
+    let many = bytes(500);
     assert!(many < few + few / 10, "{few} bytes became {many}");
 }
 
@@ -226,7 +229,8 @@ fn the_results_of_a_shard_do_not_grow_with_its_passing_runs() {
 fn a_flipped_bit_is_never_another_result() {
     let results = Results::of("tests/scenarios/calm.toml --seeds 2", 1);
     let whole = fs::read(results.file("1.done")).unwrap();
-    let (intact, mut damaged) = (results.dst("merge @ --json").last(), 0);
+    let intact = results.dst("merge @ --json").last();
+    let mut damaged = 0;
     for at in (0..whole.len()).step_by(whole.len() / 20) {
         let mut bytes = whole.clone();
         bytes[at] ^= 4;
@@ -294,7 +298,8 @@ fn what_is_of_another_sweep_is_refused() {
         results.edit(change);
         results.refuses(&format!("resume {} 1", results.file("").display()), says);
     }
-    let (results, other) = (Results::of(flags, 2), Results::of("tests/scenarios/calm.toml --seeds 5", 2));
+    let results = Results::of(flags, 2);
+    let other = Results::of("tests/scenarios/calm.toml --seeds 5", 2);
     results.refuses(&format!("resume {} 3", results.file("").display()), "expected a shard from 1 to 2, found 3");
     results.refuses("resume @/unreachable 1", "that this host can access");
     for file in [results.file("1.done"), other.file("2.done")] {

@@ -119,7 +119,8 @@ pub(crate) fn dst(line: &str) -> Ended {
 }
 
 fn dst_of(systems: &[Box<dyn DynSystem>], line: &str) -> Ended {
-    let (out, err) = (Buffer::default(), Buffer::default());
+    let out = Buffer::default();
+    let err = Buffer::default();
     let args = std::iter::once("dst").chain(line.split_whitespace());
     let exit = run_from(args, systems, &Console::new(out.clone(), err.clone()));
     Ended { exit, out: out.text(), err: err.text() }

@@ -118,7 +118,8 @@ async fn bystander(_: Rc<NoArgs>) {
 
 /// Sends a request, and returns 20 ms later, whatever becomes of it.
 async fn send(to: &str, request: Request) {
-    let (to, wait) = (node::lookup(to).unwrap().port(1), Duration::from_millis(20));
+    let to = node::lookup(to).unwrap().port(1);
+    let wait = Duration::from_millis(20);
     seedbed::task::spawn(async move { rpc::call::<Shelf>(to, &request, wait).await.is_ok() });
     time::sleep(wait).await;
 }
@@ -231,7 +232,8 @@ fn early_events_of_the_same_key_and_file_are_told() {
 #[test]
 #[ignore = "needs Chromium: .ci/run browser"]
 fn the_page_opens_on_the_late_message_and_folds_the_bystanders_in_a_browser() {
-    let (mut browser, directory) = (Browser::start(), tempfile::tempdir().unwrap());
+    let mut browser = Browser::start();
+    let directory = tempfile::tempdir().unwrap();
     let page = directory.path().join("run.html");
     explain(&directory, DELAY, &format!("-o {}", page.display()));
     browser.open(&format!("file://{}", page.display()), (1600, 1000), "light");

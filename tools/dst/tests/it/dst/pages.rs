@@ -11,7 +11,8 @@ use super::{assert_has, dst};
 /// Sweeps, and returns both pages.
 fn pages(flags: &str, exit: Exit) -> (String, String) {
     let directory = tempfile::tempdir().unwrap();
-    let (junit, markdown) = (directory.path().join("report.xml"), directory.path().join("summary.md"));
+    let junit = directory.path().join("report.xml");
+    let markdown = directory.path().join("summary.md");
     dst(&format!("sweep {flags} --junit {} --markdown {}", junit.display(), markdown.display())).expect(exit);
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 2, "nothing is left beside them");
     (fs::read_to_string(junit).unwrap(), fs::read_to_string(markdown).unwrap())
@@ -22,7 +23,8 @@ fn a_sweep_that_found_bugs() {
     let flags = "tests/scenarios tests/others/vacuous.toml tests/others/unmet.toml --seeds 20 --strict";
     let (junit, markdown) = pages(flags, Exit::BugFound);
     let summary = dst(&format!("sweep {flags} --json")).last();
-    let (bug, unmet) = (&summary["failures"][0], &summary["unmet"][0]);
+    let bug = &summary["failures"][0];
+    let unmet = &summary["unmet"][0];
     let texts = [&bug["replay"], &unmet["replay"], &unmet["explanation"]].map(|text| text.as_str().unwrap());
     for page in [&junit, &markdown] {
         assert_has(page, &texts);

@@ -470,7 +470,8 @@ fn a_failing_run_lists_what_was_declined_and_points_to_its_date() {
     let client = server.replace("roles.server", "roles.client");
     let scenario = format!("{client}history.model = 'none'\n");
     let ended = on(&scenario, "replay FILE 1").expect(Exit::BugFound);
-    let (list, hint) = ("programs made requests that the simulator declined", "issued after 2026-01-01, set `date`");
+    let list = "programs made requests that the simulator declined";
+    let hint = "issued after 2026-01-01, set `date`";
     assert_has(&ended.out, &[list, "\n  io_setup\n  setxattr\n  socket(AF_BLUETOOTH", "the system call 9999", hint]);
     assert!(!ended.out.contains("io_uring"), "libuv tries that for each loop: {}", ended.out);
     assert_has(&on(&scenario, "explain FILE 1 --text").out, &[list, hint]);
@@ -480,8 +481,9 @@ fn a_failing_run_lists_what_was_declined_and_points_to_its_date() {
 #[test]
 fn a_role_mounts_a_directory_and_its_bundle_keeps_the_times_of_the_files() {
     let directory = tempfile::tempdir().unwrap();
-    let (app, path, bugs) =
-        (directory.path().join("app"), directory.path().join("s.toml"), directory.path().join("bugs"));
+    let app = directory.path().join("app");
+    let path = directory.path().join("s.toml");
+    let bugs = directory.path().join("bugs");
     fs::create_dir(&app).unwrap();
     let modified = std::time::UNIX_EPOCH + std::time::Duration::from_secs(1234);
     fs::File::create(app.join("settings")).and_then(|file| file.set_modified(modified)).unwrap();

@@ -160,7 +160,8 @@ fn a_frozen_run_is_the_same_run() {
     let directory = tempfile::tempdir().unwrap();
     let file = frozen(directory.path(), "--planted forgetful.stale");
     let line = format!("replay tests/scenarios/crash.toml {} --planted forgetful.stale --json", failing());
-    let (original, again) = (dst(&line).last(), dst(&format!("replay {file} --json")).expect(Exit::BugFound).last());
+    let original = dst(&line).last();
+    let again = dst(&format!("replay {file} --json")).expect(Exit::BugFound).last();
     for field in ["world", "seed", "signature", "at_ns", "events", "planted"] {
         assert_eq!(again[field], original[field], "{field}");
     }
@@ -330,7 +331,8 @@ fn a_long_list_of_faults_is_cut_short_unless_it_is_verbose() {
     let faults = "[[fault]]\nevery = '5ms'\ntimes = 40\nfor = '1ms'\ndo.isolate = 'client-0'";
     let replay =
         |line| super::programs::on(&format!("{}{}{faults}", super::programs::CACHE, super::programs::REDIS), line).out;
-    let (short, long) = (replay("replay FILE 1"), replay("replay FILE 1 --verbose"));
+    let short = replay("replay FILE 1");
+    let long = replay("replay FILE 1 --verbose");
     assert_eq!([&short, &long].map(|out| out.matches(": isolate client-0").count()), [25, 40]);
     assert!(short.contains("and 15 more, which --verbose lists"), "{short}");
 }

@@ -82,7 +82,8 @@ fn a_cached_step_gives_all_seeds_one_disk_and_each_seed_one_digest() {
         servers("", "echo id $(cat /link; stat -c %a /id)", &format!("init = {{ run = '{step}', cached = {cached} }}"))
     };
     let ids = |cached| [1, 2].map(|seed| log(&scenario(cached), seed).rsplit_once(" id ").unwrap().1[..20].to_owned());
-    let ([one, other], [first, second]) = (ids(true), ids(false));
+    let [one, other] = ids(true);
+    let [first, second] = ids(false);
     assert!(one == other && one.ends_with(" 750") && first != second, "{one} {other} {first} {second}");
     on(&scenario(true), "sweep FILE --seeds 4 --verify").expect(Exit::Passed);
 }

@@ -82,7 +82,8 @@ fn the_summary_has_the_metrics_of_each_scenario_and_of_each_system() {
         let is_it = |row: &&Value| row["path"].as_str().unwrap().ends_with(name);
         summary["scenarios"].as_array().unwrap().iter().find(is_it).unwrap()["metrics"].clone()
     };
-    let (crash, calm) = (row("crash.toml"), row("calm.toml"));
+    let crash = row("crash.toml");
+    let calm = row("calm.toml");
     let times = &crash["recovery"]["crash"]["time_ns"];
     let at = |percentile: &str| times[percentile].as_u64().unwrap();
     // Down for 200 milliseconds; then the next write, of which there is one each 50 milliseconds, and half of all are
@@ -104,11 +105,13 @@ fn the_summary_has_the_metrics_of_each_scenario_and_of_each_system() {
 fn the_result_is_the_same_with_any_number_of_jobs() {
     for flags in ["--seeds 20", "--seeds 20 --fail-fast", "--seeds 20 --planted forgetful.stale --fail-fast"] {
         let sweep = |jobs| dst(&format!("sweep tests/scenarios {flags} --jobs {jobs} --json")).expect(Exit::BugFound);
-        let (one, four) = (sweep(1), sweep(4));
+        let one = sweep(1);
+        let four = sweep(4);
         assert_eq!(lasting(&one), lasting(&four), "{flags}");
         // The digests are in these.
         let failures = |ended: &Ended| ended.json().into_iter().filter(|line| line["type"] == "failure").collect();
-        let (one, four): (Vec<Value>, Vec<Value>) = (failures(&one), failures(&four));
+        let one: Vec<Value> = failures(&one);
+        let four: Vec<Value> = failures(&four);
         assert!(!one.is_empty() && one[0]["digest"].is_string());
         assert_eq!(one, four, "{flags}");
     }
@@ -269,7 +272,8 @@ fn a_seed_that_draws_an_error_ends_the_sweep_there() {
         let ended = dst(&format!("sweep tests/others/seldom-wrong.toml --seeds 100 --jobs {jobs} --json"));
         ended.expect(Exit::BadInput)
     };
-    let (one, four) = (sweep(1), sweep(4));
+    let one = sweep(1);
+    let four = sweep(4);
     assert!(one.err.contains("unknown key `writes`"), "{}", one.err);
     assert_eq!(lasting(&one), lasting(&four));
     assert_eq!(one.err, four.err);

@@ -173,7 +173,8 @@ fn a_key_is_retired_after_its_writes_and_read_in_the_end() {
                 .map(|it| it.split(' ').find(|word| word.starts_with('k')).unwrap().to_owned()),
         )
     };
-    let (written, read) = (keys("put"), keys("get"));
+    let written = keys("put");
+    let read = keys("get");
     assert!(BTreeSet::from_iter(&written).len() > 10 && written.iter().all(|key| read.contains(key)));
     // The final workload writes each key once more.
     assert_eq!(written.iter().filter(|key| *key == "k010").count(), 3);
@@ -247,7 +248,8 @@ fn http_follows_redirects_and_judges_statuses() {
 
 #[test]
 fn a_redirect_or_a_handshake_leads_to_the_leader() {
-    let (servers, operations) = ("count = 3\nfiles.'/leader' = '{server-1.name}'", format!("get = {GET}\nput = {PUT}"));
+    let servers = "count = 3\nfiles.'/leader' = '{server-1.name}'";
+    let operations = format!("get = {GET}\nput = {PUT}");
     assert_passes(&lists(servers, r"connect.redirect = '^MOVED (?<host>\S+)\n'", &operations));
     let handshake = r#"connect.handshake = { send = "leader\n", ok = 'LEADER (?<host>\S+)\n' }"#;
     assert_passes(&lists(servers, handshake, &operations));

@@ -189,7 +189,8 @@ const SPELLINGS: &str = r#"
 #[test]
 fn a_trigger_matches_every_spelling_of_its_call_and_its_path() {
     let directory = tempfile::tempdir().unwrap();
-    let (source, program) = (directory.path().join("spellings.c"), directory.path().join("spellings"));
+    let source = directory.path().join("spellings.c");
+    let program = directory.path().join("spellings");
     fs::write(&source, SPELLINGS).unwrap();
     assert!(std::process::Command::new("cc").arg("-w").arg("-o").args([&program, &source]).status().unwrap().success());
     let expected = [

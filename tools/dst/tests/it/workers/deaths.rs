@@ -11,13 +11,16 @@ fn exit_code(signature: &str) -> i32 {
 
 /// Sweeps seeds 0 to 9, one of which ends like this, and checks that it alone does, with one job and with several.
 fn costs_one_seed(params: &str, flags: &str, signature: &str) -> Value {
-    let (bad, good) = (scenarios(&[("s", params)]), scenarios(&[("s", "seeds = {}")]));
+    let bad = scenarios(&[("s", params)]);
+    let good = scenarios(&[("s", "seeds = {}")]);
     let reference = sweep(&good, "--seeds 10 --json").end().expect(0).summary();
     assert_eq!(reference["passed"], 10);
     let begin = |jobs| sweep(&bad, &format!("--seeds 10 --json --jobs {jobs} {flags}"));
     // At the same time, since some wait for a run that hangs.
-    let (one, several) = (begin(1), begin(3));
-    let (one, several) = (one.end().expect(exit_code(signature)), several.end().expect(exit_code(signature)));
+    let one = begin(1);
+    let several = begin(3);
+    let one = one.end().expect(exit_code(signature));
+    let several = several.end().expect(exit_code(signature));
     let failures = |ended: &Ended| {
         let lines = ended.json().into_iter();
         lines.filter(|line| line["type"] == "failure").collect::<Vec<_>>()

@@ -20,7 +20,8 @@ fn the_result_is_the_same_with_any_number_of_workers() {
             }
             lines
         };
-        let (one, four) = (lasting(1), lasting(4));
+        let one = lasting(1);
+        let four = lasting(4);
         assert!(one.len() >= min_lines, "{one:?}");
         assert_eq!(one, four, "{flags}");
     }

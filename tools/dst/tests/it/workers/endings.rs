@@ -63,7 +63,8 @@ fn agree(directory: &TempDir, what: &str, verdict: Ending, run: impl Fn(&str) ->
     ended.expect(code);
     let screen = run(FILES).expect(code).out;
     assert!(screen.lines().last().unwrap().starts_with(last_line), "{what}: {screen}");
-    let (junit, markdown) = (read(directory, "r.xml"), read(directory, "r.md"));
+    let junit = read(directory, "r.xml");
+    let markdown = read(directory, "r.md");
     assert_eq!(is_red(&junit), code != 0, "{what}: {junit}");
     assert!(markdown.starts_with(heading), "{what}: {markdown}");
     assert!(code != 4 || !junit.contains("<failure "), "{what}: {junit}");
@@ -165,7 +166,8 @@ fn bad_input_replaces_the_reports_of_an_earlier_sweep() {
         ("resume . 1", "expected the directory of a sweep"),
     ] {
         dst(&directory, &format!("{line} {FILES}")).end().expect(2);
-        let (junit, markdown) = (read(&directory, "r.xml"), read(&directory, "r.md"));
+        let junit = read(&directory, "r.xml");
+        let markdown = read(&directory, "r.md");
         assert!(is_red(&junit) && junit.contains(says), "{junit}");
         assert!(markdown.starts_with("# The input is invalid") && markdown.contains(says), "{markdown}");
     }
@@ -214,7 +216,8 @@ fn text_from_code_under_test_breaks_no_report() {
     let directory = scenarios(&[("s", &format!("seeds = {{ markup = {:?} }}", Vec::from_iter(0..40)))]);
     let ended = dst(&directory, &format!("sweep s.toml --seeds 40 --verbose {FILES}")).end().expect(1);
     assert!(ended.out.lines().last().unwrap().starts_with("FAIL, 40 distinct bugs"));
-    let (junit, markdown) = (read(&directory, "r.xml"), read(&directory, "r.md"));
+    let junit = read(&directory, "r.xml");
+    let markdown = read(&directory, "r.md");
     for text in [&ended.out, &ended.err.join("\n"), &junit, &markdown] {
         assert!(text.len() < 100 << 10 && !text.contains("##["), "{} bytes", text.len());
         assert!(text.chars().all(|c| c == '\n' || !c.is_control() && c != '\u{fffe}'));

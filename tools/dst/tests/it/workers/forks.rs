@@ -124,7 +124,8 @@ fn processes_and_memory_do_not_grow_over_many_runs_from_one_snapshot() {
         },
     );
     assert_eq!(ended.summary()["runs"], runs);
-    let (early, last) = (sizes[sizes.len() / 10], sizes[sizes.len() - 1]);
+    let early = sizes[sizes.len() / 10];
+    let last = sizes[sizes.len() - 1];
     assert!(last <= early + 64, "the snapshot has grown from {early} to {last} pages");
 }
 

@@ -72,7 +72,8 @@ fn a_difference_between_two_runs_of_a_program_names_the_instructions_that_cannot
 fn a_denied_call_is_named() {
     let directory = project();
     dst(&directory, "sweep s.toml --seeds 2").end().expect(0);
-    let (denied, any) = (libc::SECCOMP_RET_ERRNO | libc::EPERM as u32, (-1, 0));
+    let denied = libc::SECCOMP_RET_ERRNO | libc::EPERM as u32;
+    let any = (-1, 0);
     for (action, call, (index, value), cause) in [
         (denied, libc::SYS_prctl, (0, libc::PR_SET_TSC), "PR_SET_TSC"),
         (denied, libc::SYS_prctl, (0, 59), "PR_SET_SYSCALL_USER_DISPATCH"),

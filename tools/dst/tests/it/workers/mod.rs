@@ -167,7 +167,8 @@ fn launch(mut command: Command, directory: &TempDir, line: &str, workers: &str) 
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    let (mut stdout, stderr) = (child.stdout.take().unwrap(), child.stderr.take().unwrap());
+    let mut stdout = child.stdout.take().unwrap();
+    let stderr = child.stderr.take().unwrap();
     let out = thread::spawn(move || {
         let mut text = String::new();
         stdout.read_to_string(&mut text).unwrap();

@@ -87,7 +87,8 @@ fn on_a_branch_servers_run_on_without_faults_and_clients_are_held() {
 
 #[test]
 fn time_stands_still_at_the_prompt_of_a_terminal_which_is_restored_afterwards() {
-    let (case, pty) = (Case::new(), openpty(None, None).unwrap());
+    let case = Case::new();
+    let pty = openpty(None, None).unwrap();
     let echoes = || tcgetattr(&pty.slave).unwrap().local_flags.contains(LocalFlags::ECHO);
     let mut command = case.replay("--break-at 1500ms --node server-0 -- sh -c");
     command.arg("stty -echo; printf '?'; read name; date +$name:%S.%1N");

@@ -82,7 +82,8 @@ fn line(project: &TempDir, command: &str, out: &str) -> String {
 fn contents(directory: &Path) -> BTreeMap<PathBuf, (u64, Vec<u8>)> {
     let mut all = BTreeMap::new();
     for entry in fs::read_dir(directory).unwrap().map(Result::unwrap) {
-        let (path, metadata) = (entry.path(), entry.metadata().unwrap());
+        let path = entry.path();
+        let metadata = entry.metadata().unwrap();
         if metadata.is_dir() {
             all.extend(contents(&path));
         }
@@ -190,7 +191,8 @@ fn a_directory_without_write_permission_is_refused() {
     let project = project();
     dst(&project, "replay calm.toml 0 --keep kept.toml").end().expect(0);
     // Root may write anywhere, so another user runs the commands, from a place that it can reach.
-    let (is_root, copy) = (project.path().metadata().unwrap().uid() == 0, tempfile::tempdir().unwrap());
+    let is_root = project.path().metadata().unwrap().uid() == 0;
+    let copy = tempfile::tempdir().unwrap();
     let executable = copy.path().join("dst");
     assert!(Command::new("cp").arg(program()).arg(&executable).status().unwrap().success());
     let sweep = PathBuf::from(line(&project, "SWEEP", ""));

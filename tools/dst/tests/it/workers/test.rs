@@ -152,7 +152,8 @@ fn is_written(text: &str, path: &Path) -> bool {
 
 #[test]
 fn a_bundle_has_no_file_that_was_only_listed() {
-    let (out, printed) = (tempfile::tempdir().unwrap(), dst("test lists_its_package --seeds 1 -- --ignored", 1));
+    let out = tempfile::tempdir().unwrap();
+    let printed = dst("test lists_its_package --seeds 1 -- --ignored", 1);
     dst(&format!("sweep {} --seeds 1 --no-shrink --bundles {}", failed_run(&printed).0, out.path().display()), 1);
     let bundle = fs::read_dir(out.path()).unwrap().next().unwrap().unwrap().path();
     let kept = |name: &str| copy_in(&bundle, name).is_some();

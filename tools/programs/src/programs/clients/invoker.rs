@@ -38,7 +38,8 @@ impl<'a> Invoker<'a> {
     pub(super) fn new(params: &'a Rc<Params>) -> Invoker<'a> {
         let log = Log::shared(params);
         let driver = Driver::new(params, log.clone());
-        let (model, process) = (driver.of_model.model, log.begin_session());
+        let model = driver.of_model.model;
+        let process = log.begin_session();
         Invoker {
             driver,
             params,

@@ -57,7 +57,9 @@ pub(super) enum Leftovers {
 /// A client that crashes never releases its lock, and the servers may then rightly give it to another.
 impl Drop for Hold {
     fn drop(&mut self) {
-        let (key, owner, values) = (self.key.clone(), self.owner.clone(), std::mem::take(&mut self.values));
+        let key = self.key.clone();
+        let owner = self.owner.clone();
+        let values = std::mem::take(&mut self.values);
         if !self.is_released {
             self.log.abandoned.borrow_mut().push((key.clone(), owner.clone()));
         }
@@ -74,7 +76,8 @@ impl Invoker<'_> {
     pub(super) async fn acquire(&mut self, key: &str) -> (Option<Hold>, Result<(), Unsuccessful>) {
         let owner = self.new_value();
         let pending = self.invoke(Function::Acquire, key, text(&owner));
-        let (values, log) = (Values::new(), self.log.clone());
+        let values = Values::new();
+        let log = self.log.clone();
         let mut hold =
             Hold { key: key.to_owned(), owner, is_released: false, is_held: false, is_settled: false, values, log };
         let result = self.send(Function::Acquire, key, &hold.owner, &mut hold.values).await;

@@ -125,7 +125,8 @@ impl Pending {
         let completion = record::completion(result);
         let result = record::with(|recording| {
             let request = &mut recording.requests[self.index];
-            (request.server, request.completion) = (server.map(|server| server.name.clone()), completion);
+            request.server = server.map(|server| server.name.clone());
+            request.completion = completion;
             request.result(recording.options.model)
         });
         self.call.end_with(error.map_or(Ok(Answer(result)), Err));

@@ -79,7 +79,8 @@ pub(crate) async fn run(params: &Rc<Params>) {
 }
 
 async fn try_each(client: &mut Invoker<'_>) -> Result<(), Stop> {
-    let (key, deadline) = (&key(0), setup::deadline());
+    let key = &key(0);
+    let deadline = setup::deadline();
     if client.model == Model::Lock {
         let rival = &mut Invoker::for_trial(client.params);
         retry_until(deadline, Kind::Acquire, async || lock(client, rival, key).await).await?;
@@ -150,7 +151,8 @@ async fn retry_until(
 /// A server may be slow, or fail on one key. So each attempt takes the next key, and any of the values that the
 /// attempts have `written` will do.
 async fn write(client: &mut Invoker<'_>, function: Function, written: &mut Vec<Value>) -> Result<(), Stop> {
-    let (kind, read) = (client.kind_of(function), client.kind_of(Function::Read));
+    let kind = client.kind_of(function);
+    let read = client.kind_of(Function::Read);
     let key = &key(written.len() as u64 % client.params.keys().min(KEYS));
     let before = if client.model == Model::Counter { client.read(key).await?.value } else { Value::Nil };
     let first = match (before, client.write(function, key).await?) {

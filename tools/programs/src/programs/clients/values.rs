@@ -97,7 +97,8 @@ impl ValueFormat {
 
     /// Gives a new value its length, and returns its name.
     pub(super) fn issue(&mut self, number: u64, length: Length) -> String {
-        let (least, most) = (*self.bytes.start(), *self.bytes.end());
+        let least = *self.bytes.start();
+        let most = *self.bytes.end();
         let len = if length != Length::Drawn {
             if self.lengths.is_empty() || length == Length::Least { least } else { most }
         } else if least == most || rand::chance(0.25) {

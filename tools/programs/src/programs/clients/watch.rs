@@ -113,7 +113,8 @@ impl Invoker<'_> {
             recording.subscriptions.len() - 1
         });
 
-        let (channel, alive) = (channel?, Rc::new(()));
+        let channel = channel?;
+        let alive = Rc::new(());
         self.log.watches.borrow_mut().push(OpenWatch { index, server, requested_ns, alive: Rc::downgrade(&alive) });
         Ok(Watch { channel, index, _alive: alive })
     }

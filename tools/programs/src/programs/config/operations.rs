@@ -324,8 +324,8 @@ impl JsonSchema for Operations {
     }
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        let (table, list) =
-            (generator.subschema_for::<BTreeMap<Kind, Requests>>(), generator.subschema_for::<Vec<Kind>>());
+        let table = generator.subschema_for::<BTreeMap<Kind, Requests>>();
+        let list = generator.subschema_for::<Vec<Kind>>();
         let description = "A table with the requests for each operation, or a list of the names of operations.";
         json_schema!({ "description": description, "anyOf": [table, list] })
     }

@@ -74,7 +74,8 @@ impl Params {
 
     fn check_settings(&self) -> Result<(), Diagnostic> {
         // A setting cannot refer to other settings, so this scope has none.
-        let (values, settings) = (Values::new(), Settings::new());
+        let values = Values::new();
+        let settings = Settings::new();
         let scope = Scope { settings: &settings, ..self.scope(&self.nodes()[0], &values) };
         for (name, text) in &self.settings {
             let at_setting = |error: Diagnostic| error.key(format!("settings.{name}"));

@@ -42,7 +42,8 @@ impl Session<'_> {
 
     async fn exchange_line(&mut self, call: Call<'_>, timeout: Duration) -> Result<Message, Problem> {
         // The channel is kept only if it has had an answer. Otherwise a late one could pass for the next.
-        let (mut channel, host) = (self.take_channel()?, call.host);
+        let mut channel = self.take_channel()?;
+        let host = call.host;
         let is_new = channel.is_unused();
         note_attempts(ObligationKind::ClientProgram, CLIENT, is_new.into());
         let line = channel.send(call);

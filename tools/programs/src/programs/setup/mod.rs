@@ -89,7 +89,8 @@ pub(super) async fn run(params: &Rc<Params>) -> bool {
 /// whether all have answered.
 async fn start_clients(params: &Rc<Params>, deadline: Instant) -> bool {
     for client in params.named(CLIENT).into_iter().filter(|_| params.roles[CLIENT].concurrent) {
-        let (shared, timeout) = (params.clone(), deadline.saturating_duration_since(time::now()));
+        let shared = params.clone();
+        let timeout = deadline.saturating_duration_since(time::now());
         let close = Call { f: CLOSE, ..Call::default() };
         let answer = run_on(client.id, async move { Session::new(&shared, None).call(close, timeout).await }).await;
         if let Some(Err(problem)) = answer {
@@ -175,9 +176,12 @@ pub(super) async fn dump_all(params: &Rc<Params>, is_lost: impl Fn(NodeId) -> bo
 pub(super) async fn dump(params: &Rc<Params>, server: &Node) -> Result<Option<Vec<String>>, String> {
     let is_call = params.roles[&server.role].dump.iter().any(|step| step.call.is_some());
     let runs_on = if is_call { params.this() } else { server };
-    let (params, target) = (params.clone(), server.clone());
+    let params = params.clone();
+    let target = server.clone();
     let steps = async move {
-        let (mut session, mut values, mut last) = (Session::new(&params, Some(&target)), Values::new(), None);
+        let mut session = Session::new(&params, Some(&target));
+        let mut values = Values::new();
+        let mut last = None;
         for step in params.roles[&target.role].dump.iter() {
             last = Some(session.step(step, &mut values).await?);
         }

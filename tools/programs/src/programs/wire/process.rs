@@ -62,7 +62,8 @@ impl Process {
             }
         });
 
-        let ((input, requests), sessions) = (mpsc::unbounded_channel(), Rc::<Sessions>::default());
+        let (input, requests) = mpsc::unbounded_channel();
+        let sessions = Rc::<Sessions>::default();
         let last_session = Cell::new(is_concurrent.then_some(0));
         let process =
             Rc::new(Process { input, sessions: sessions.clone(), last_session, has_had_request: Cell::new(false) });
@@ -127,7 +128,8 @@ impl Channel {
         }
 
         process.last_session.update(|last| last.map(|last| last + 1));
-        let (session, (sender, output)) = (process.last_session.get(), mpsc::unbounded_channel());
+        let session = process.last_session.get();
+        let (sender, output) = mpsc::unbounded_channel();
         process.sessions.borrow_mut().insert(session, sender);
         Channel { process, session, output }
     }

@@ -9,7 +9,8 @@ pub(super) fn normalized(history: &[Op]) -> Vec<Op> {
     all.sort_by_key(|op| op.invoked);
     let mut last: [Option<Op>; 2] = [None, None];
     for (nth, op) in all.iter_mut().enumerate() {
-        (op.invoked, op.ended) = (100 * op.invoked + nth, 100 * op.ended + 50 + nth);
+        op.invoked = 100 * op.invoked + nth;
+        op.ended = 100 * op.ended + 50 + nth;
         let last = &mut last[op.process];
         let idle = last.as_ref().filter(|last| matches!(last.end, End::Ok | End::Fail) && last.ended < op.invoked);
         op.process = idle.map_or(nth, |last| last.process);
@@ -23,7 +24,8 @@ pub(super) fn of(model: Model, history: &[Op]) -> Vec<String> {
     let mut events = Vec::new();
     for op in history {
         let event = |kind: &str| {
-            let (Op { process, is_final, .. }, fields) = (op, fields(model, &op.steps, kind == "ok"));
+            let Op { process, is_final, .. } = op;
+            let fields = fields(model, &op.steps, kind == "ok");
             format!("{{:process {process}, :type :{kind}, {fields}, :final? {is_final}}}")
         };
         events.push((op.invoked, event("invoke")));

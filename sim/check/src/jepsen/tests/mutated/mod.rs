@@ -122,7 +122,8 @@ impl Subject for Case {
 
     fn is_well_formed(&self, history: &[Op]) -> bool {
         let is_write = |step: &&Step| matches!(step.f, "append" | "w" | "send");
-        let (mut writes, mut seen) = (history.iter().flat_map(|op| &op.steps).filter(is_write), BTreeSet::new());
+        let mut writes = history.iter().flat_map(|op| &op.steps).filter(is_write);
+        let mut seen = BTreeSet::new();
         !(self.0.is_transactional() || self.0 == Model::Kafka) || writes.all(|it| seen.insert((it.key, it.value)))
     }
 

@@ -5,7 +5,8 @@ use super::*;
 pub(super) const ALL: &[Mutation<Op>] = &[
     ("drop op", |history, draws| draws.pick(0..history.len()).map(|nth| drop(history.remove(nth)))),
     ("repeat op", |history, draws| {
-        let (op, delay) = (draws.pick(&*history)?.clone(), draws.below(60));
+        let op = draws.pick(&*history)?.clone();
+        let delay = draws.below(60);
         history.push(Op { invoked: op.invoked + delay, ended: op.ended + delay, ..op });
         Some(())
     }),

@@ -116,7 +116,8 @@ fn eventual_queue(history: &[&Op]) -> bool {
     let takers = || done(history, "dequeue").chain(done(history, "drain"));
     let is_enqueued = |op, it| calls(history, "enqueue").any(|put| put.may_affect(op) && value(put) == it);
     let unknown = |f| calls(history, f).filter(|op| matches!(op.end, End::Info | End::Open)).count();
-    let (mut taken, last) = (Vec::from_iter(takers().flat_map(elements)), done(history, "drain").last());
+    let mut taken = Vec::from_iter(takers().flat_map(elements));
+    let last = done(history, "drain").last();
     let due = done(history, "enqueue").filter(|put| last.is_some_and(|drain| put.precedes(drain)));
     let missing =
         due.filter(|put| taken.iter().position(|it| *it == value(put)).map(|nth| taken.remove(nth)).is_none());
@@ -137,7 +138,8 @@ fn bank(history: &[&Op]) -> bool {
 
 /// The replies show one log of distinct messages that were sent. A poll returns a prefix of the log from its offset on.
 fn kafka(history: &[&Op]) -> bool {
-    let (sends, polls) = (|| done(history, "send"), || done(history, "poll"));
+    let sends = || done(history, "send");
+    let polls = || done(history, "poll");
     let log = BTreeSet::from_iter(sends().map(|op| (number(op), value(op))).chain(polls().flat_map(pairs)));
     let is_attempted = |f, it: i64, by: &Op| calls(history, f).any(|op| op.may_affect(by) && value(op) == it);
     let from = |poll: &Op| Vec::from_iter(log.iter().copied().filter(|(offset, _)| *offset >= poll.steps[0].other));
@@ -159,7 +161,9 @@ fn kafka(history: &[&Op]) -> bool {
 fn transaction(op: &Op) -> Transaction {
     let numbers = |items: &[i64]| items.iter().map(|item| *item as u64).collect();
     let access = |step: &Step| {
-        let (key, value, is_ok) = (step.key as u64, step.value as u64, op.end == End::Ok);
+        let key = step.key as u64;
+        let value = step.value as u64;
+        let is_ok = op.end == End::Ok;
         match &step.found {
             Found::Many(items) => Access::List { key, found: is_ok.then(|| numbers(items)) },
             Found::Maybe(found) => Access::Read { key, found: is_ok.then(|| found.map(|it| it as u64)) },

@@ -12,7 +12,8 @@ pub(super) type State = [Vec<i64>; 2];
 pub(super) fn apply(model: Model, state: &mut State, &Step { f, key, value, other, .. }: &Step) -> Option<Found> {
     let entries = || (0..).zip(&*state).flat_map(|(key, items)| items.iter().map(move |item| (key, *item)));
     let received = state[1].iter().sum::<i64>() - state[0].iter().sum::<i64>();
-    let (items, sum) = (&state[key], state[key].iter().sum());
+    let items = &state[key];
+    let sum = state[key].iter().sum();
     let found = match (f, model) {
         ("read", Model::Bank) => Found::Pairs(vec![(0, BALANCE + received), (1, BALANCE - received)]),
         ("read" | "fetch-add", Model::Counter) => Found::Number(sum),
@@ -71,10 +72,13 @@ fn functions(Case(model, level): &Case) -> &'static [&'static str] {
 
 /// A strictly serializable history, which is correct at every level. It ends with final reads.
 pub(super) fn history(case: &Case, draws: &mut Draws) -> Vec<Op> {
-    let (model, functions) = (case.0, functions(case));
+    let model = case.0;
+    let functions = functions(case);
     let has_steps = model.is_transactional() || model == Model::MultiRegister;
     let (len, finals) = if has_steps { (2 + draws.below(2), 1) } else { (2 + draws.below(4), 2) };
-    let (keys, mut state, mut fresh) = (1 + draws.below(2), State::default(), 0);
+    let keys = 1 + draws.below(2);
+    let mut state = State::default();
+    let mut fresh = 0;
     let operation = |nth: usize| {
         let is_final = nth >= len;
         let step = |place: usize| {
@@ -89,7 +93,8 @@ pub(super) fn history(case: &Case, draws: &mut Draws) -> Vec<Op> {
         };
         let mut steps = Vec::from_iter((0..if has_steps { 2 + nth % 2 * usize::from(!is_final) } else { 1 }).map(step));
         let ends = [End::Ok, End::Ok, End::Ok, End::Ok, End::Ok, End::Fail, End::Info, End::Open];
-        let (mut end, mut after) = (if is_final { End::Ok } else { ends[draws.below(ends.len())] }, state.clone());
+        let mut end = if is_final { End::Ok } else { ends[draws.below(ends.len())] };
+        let mut after = state.clone();
         for step in &mut steps {
             match apply(model, &mut after, step) {
                 Some(found) => step.found = found,

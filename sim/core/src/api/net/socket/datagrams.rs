@@ -104,7 +104,8 @@ impl Socket {
         }
         let Corked { header, to_port, payload } = datagram;
         let loops = if header.destination.is_ipv4() { Setting::MulticastLoop } else { Setting::Ipv6MulticastLoop };
-        let (from, skips_self) = (self.node.port(udp.local.port()), !udp.options.is_on(loops));
+        let from = self.node.port(udp.local.port());
+        let skips_self = !udp.options.is_on(loops);
         let mut receivers = world.receivers(self.node, &header);
         receivers.retain(|node| !(*node == self.node && header.destination.is_multicast() && skips_self));
         for (node, payload) in receivers.iter().zip(std::iter::repeat_n(payload, receivers.len())) {

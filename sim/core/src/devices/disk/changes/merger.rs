@@ -26,7 +26,8 @@ pub(super) struct Merger<'a> {
 
 impl<'a> Merger<'a> {
     pub(super) fn new(list: &'a mut BTreeMap<u64, Change>) -> Merger<'a> {
-        let (mut dependents, mut writers) = (BTreeMap::<u64, BTreeSet<u64>>::new(), BTreeMap::new());
+        let mut dependents = BTreeMap::<u64, BTreeSet<u64>>::new();
+        let mut writers = BTreeMap::new();
         for (id, change) in list.iter_mut() {
             // Anchors become ordinary dependencies, since a merge must not move a change behind one that it anchors.
             for before in take(&mut change.after).into_iter().chain(take(&mut change.anchors)) {

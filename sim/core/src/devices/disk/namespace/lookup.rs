@@ -117,15 +117,18 @@ impl Namespace {
     /// Resolves a path as far as its directories exist. A relative one begins at `dir`, which is not removed.
     pub fn walk(&self, mut dir: DirNo, path: &str, follow: Follow, caller: Caller) -> io::Result<Dentry> {
         path::check(path)?;
-        let (mut rest, mut links) = (path, 0);
+        let mut rest = path;
+        let mut links = 0;
         let mut expanded;
         loop {
             if rest.starts_with('/') {
-                (dir, rest) = (ROOT, rest.trim_start_matches('/'));
+                dir = ROOT;
+                rest = rest.trim_start_matches('/');
             }
             // Names are short, so a loop is faster than `str::find`.
             let (name, tail) = rest.split_at(rest.bytes().position(|byte| byte == b'/').unwrap_or(rest.len()));
-            let (here, next) = (&self.dirs[&dir], tail.trim_start_matches('/'));
+            let here = &self.dirs[&dir];
+            let next = tail.trim_start_matches('/');
             if !name.is_empty() {
                 caller.may(X_OK, here.attributes.get())?;
             }
@@ -140,7 +143,8 @@ impl Namespace {
                 (_, Some(_)) if links == MAX_SYMLINKS => return Err(os_error(libc::ELOOP)),
                 (_, Some(target)) => {
                     expanded = [target, tail].concat();
-                    (rest, links) = (&expanded, links + 1);
+                    rest = &expanded;
+                    links = links + 1;
                 }
                 (Some(Entry::Dir(below)), _) if !next.is_empty() => (dir, rest) = (*below, next),
                 (Some(Entry::File(_)), _) if !next.is_empty() => return Err(os_error(libc::ENOTDIR)),

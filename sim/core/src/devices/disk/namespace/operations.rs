@@ -94,7 +94,8 @@ impl Disk {
 
     /// Gives a file one more name.
     pub(crate) fn link(&mut self, original: &Dentry, at: &Dentry) -> io::Result<()> {
-        let (entry, seq) = (original.found()?, self.begin_creation(at, S_IFREG)?);
+        let entry = original.found()?;
+        let seq = self.begin_creation(at, S_IFREG)?;
         let Entry::File(inode) = entry else { return Err(os_error(libc::EPERM)) };
         if inode.links.get() == 0 && !inode.is_linkable.take() {
             return Err(os_error(libc::ENOENT));
@@ -104,7 +105,8 @@ impl Disk {
     }
 
     pub(crate) fn create_dir(&mut self, at: &Dentry, mode: u32) -> io::Result<()> {
-        let (seq, number) = (self.begin_creation(at, S_IFDIR)?, self.number());
+        let seq = self.begin_creation(at, S_IFDIR)?;
+        let number = self.number();
         let attributes = self.namespace.new_file(&at.caller, S_IFDIR | mode, at.dir);
         self.namespace.dirs.insert(number, Directory::new(attributes));
         self.namespace.add(at, &Entry::Dir(number), seq);
@@ -141,7 +143,8 @@ impl Disk {
 
     /// Makes a file with these bytes as if it had always been there, and returns the number of its inode.
     pub fn provide_file(&mut self, at: &Dentry, bytes: &[u8], attributes: Attributes) -> io::Result<u64> {
-        let (inode, stamp) = (self.new_inode(attributes, None), self.stamp());
+        let inode = self.new_inode(attributes, None);
+        let stamp = self.stamp();
         inode.links.set(1);
         let mut content = inode.content.borrow_mut();
         if content.write(bytes, 0, stamp)? < bytes.len() {
@@ -190,7 +193,8 @@ impl Disk {
             ".." => return Err(os_error(libc::ENOTEMPTY)),
             _ => {}
         }
-        let (seq, names) = (self.begin_change()?.seq, &mut self.namespace);
+        let seq = self.begin_change()?.seq;
+        let names = &mut self.namespace;
         at.entry()?.ok_or_else(|| os_error(libc::ENOENT))?;
         names.may_change(at)?;
         let emptied = names.before_removal(at.directory()?)?;
@@ -224,7 +228,8 @@ impl Disk {
             _ => Dependencies::default(),
         };
         needed.anchors.extend(names.before_move(entry, to.dir));
-        let (unlink, link) = (from.set(returning), to.set(Some(entry)));
+        let unlink = from.set(returning);
+        let link = to.set(Some(entry));
         let is_moved_file = returning.is_none() && directory(entry).is_none() && from.dir != to.dir;
         if is_moved_file && names.model.allows(Behaviour::BothNames) {
             // A sync may save the new name without its anchors, so the removal of the old name needs them too.
@@ -317,7 +322,8 @@ impl Namespace {
         to: &'a Dentry,
         how: Rename,
     ) -> io::Result<(&'a Entry, Option<&'a Entry>)> {
-        let (entry, other) = (from.entry()?.ok_or_else(|| os_error(libc::ENOENT))?, to.entry()?);
+        let entry = from.entry()?.ok_or_else(|| os_error(libc::ENOENT))?;
+        let other = to.entry()?;
         let is_above = |entry: &Entry, at: &Dentry| self.ancestors(at.dir).any(|dir| Some(dir) == directory(entry));
         let ends_at_to = other.filter(|_| how == Rename::Exchange).unwrap_or(entry);
         match (how, other) {

@@ -26,7 +26,8 @@ impl Stack {
         }
         if address.port() == 0 && options.is_on(Setting::BindWithoutPort) {
             let socket = self.socket(id);
-            (socket.local, socket.bound_to) = (address, address);
+            socket.local = address;
+            socket.bound_to = address;
             return Ok(());
         }
         self.take_port(id, address, cx)
@@ -43,8 +44,10 @@ impl Stack {
         }
         let is_free = |port| self.is_free(id, SocketAddr::new(address.ip(), port), &options);
         let port = ip::port_to_bind(address.port(), cx.key.draw(0, self.serial), is_free)?;
-        let (socket, local) = (self.socket(id), SocketAddr::new(address.ip(), port));
-        (socket.local, socket.bound_to) = (local, local);
+        let socket = self.socket(id);
+        let local = SocketAddr::new(address.ip(), port);
+        socket.local = local;
+        socket.bound_to = local;
         self.bound.push(id);
         Ok(())
     }
@@ -72,7 +75,8 @@ impl Stack {
             return Err(Errno(libc::EADDRINUSE));
         }
         let socket = self.socket(id);
-        (socket.state, socket.backlog) = (State::Listen, backlog.min(MAX_BACKLOG));
+        socket.state = State::Listen;
+        socket.backlog = backlog.min(MAX_BACKLOG);
         Ok(())
     }
 
@@ -83,8 +87,10 @@ impl Stack {
             return Err(Errno(libc::EINVAL));
         }
         let id = listener.accept_queue.pop_front().ok_or(Errno(libc::EAGAIN))?;
-        let (socket, waiters) = (self.socket(id), Rc::<WaitQueue>::default());
-        (socket.owner, socket.phase) = (Owner::Handle(waiters.clone()), Phase::Connected);
+        let socket = self.socket(id);
+        let waiters = Rc::<WaitQueue>::default();
+        socket.owner = Owner::Handle(waiters.clone());
+        socket.phase = Phase::Connected;
         socket.is_accepted = true;
         Ok((id, waiters, socket.remote))
     }
@@ -144,7 +150,8 @@ impl Stack {
         self.next_port += 2 * cx.key.draw(0, self.serial).between(1, 8);
         self.connections.insert(pair(local, to), id);
         self.with(id, cx, |socket, cx| {
-            (socket.phase, socket.error) = (Phase::Connecting, None);
+            socket.phase = Phase::Connecting;
+            socket.error = None;
             socket.open(local, to, initial, None, cx);
         });
         Ok(())
@@ -172,7 +179,8 @@ impl Stack {
         let old = self.socket(id);
         let mut new = Socket::new(std::mem::replace(&mut old.owner, Owner::Nobody), old.options);
         let ip = old.bound_to.ip();
-        (new.local, new.bound_to) = (SocketAddr::new(ip, old.local.port()), old.bound_to);
+        new.local = SocketAddr::new(ip, old.local.port());
+        new.bound_to = old.bound_to;
         *old = new;
         old.wake(ERR, cx);
     }
@@ -200,7 +208,8 @@ impl Stack {
     /// `inet_shutdown`. On a closed socket it fails, and takes effect all the same.
     pub(crate) fn shutdown(&mut self, id: SocketId, how: Shutdown, cx: &mut Context<'_>) -> Result<(), Errno> {
         let socket = self.socket(id);
-        let (state, is_closed) = (socket.state, socket.is_closed());
+        let state = socket.state;
+        let is_closed = socket.is_closed();
         if socket.phase == Phase::Connecting {
             socket.phase = if is_closed || socket.is_opening() { Phase::Disconnecting } else { Phase::Connected };
         }

@@ -55,7 +55,9 @@ impl Receiver {
 
     /// Takes the peer's SYN. The window stays as it was promised.
     pub(super) fn synchronize(&mut self, syn: &Header) {
-        (self.next, self.edge, self.stamp) = (syn.seq + 1, syn.seq + 1 + self.window(), syn.stamp);
+        self.edge = syn.seq + 1 + self.window();
+        self.next = syn.seq + 1;
+        self.stamp = syn.stamp;
     }
 
     #[inline]
@@ -247,7 +249,8 @@ impl Socket {
     /// `tcp_data_queue`.
     #[inline]
     fn receive_data(&mut self, header: &Header, data: &[u8], cx: &mut Context<'_>) {
-        let (before, has_fin) = (self.incoming.next, header.has(FIN));
+        let before = self.incoming.next;
+        let has_fin = header.has(FIN);
         if self.incoming.is_cut_off {
             return;
         }
@@ -272,7 +275,8 @@ impl Socket {
             receiver.append(early.seq, &early.data, early.has_fin);
         }
         receiver.reply_until = cx.now + ACK_DELAY;
-        let (is_new, is_much) = (receiver.next > before, receiver.next - receiver.acknowledged > self.outgoing.mss);
+        let is_new = receiver.next > before;
+        let is_much = receiver.next - receiver.acknowledged > self.outgoing.mss;
         if !receiver.is_interactive || receiver.has_ended || had_gap || is_much || !is_new {
             self.send_ack(cx);
         } else if self.timers.acknowledge_at == NEVER {

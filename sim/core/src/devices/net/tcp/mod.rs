@@ -135,7 +135,8 @@ fn pair(local: SocketAddr, remote: SocketAddr) -> u128 {
 impl Stack {
     /// The draw sets this boot's ports and sequence numbers apart from those of other boots.
     pub(crate) fn new(host: HostNumber, draw: Draw) -> Stack {
-        let (next_port, serial) = (draw.below(1 << 30) * 2, draw.again().below(1 << 30));
+        let next_port = draw.below(1 << 30) * 2;
+        let serial = draw.again().below(1 << 30);
         Stack { host, sockets: Slab::default(), connections: BTreeMap::new(), bound: Vec::new(), next_port, serial }
     }
 

@@ -62,7 +62,8 @@ pub(super) struct Sender {
 
 impl Sender {
     pub(super) fn new(initial: u64, is_loopback: bool) -> Sender {
-        let (first, mss) = (initial + 1, if is_loopback { LOOPBACK_MSS } else { MSS });
+        let first = initial + 1;
+        let mss = if is_loopback { LOOPBACK_MSS } else { MSS };
         Sender {
             start: first,
             unacknowledged: initial,
@@ -96,7 +97,9 @@ impl Sender {
         }
         let bytes = header.ack.min(self.end()) - self.start;
         discard(&mut self.buffer, bytes as usize);
-        (self.start, self.unacknowledged, self.next) = (self.start + bytes, header.ack, self.next.max(header.ack));
+        self.start += bytes;
+        self.unacknowledged = header.ack;
+        self.next = self.next.max(header.ack);
         let gain = if self.congestion < self.threshold { bytes } else { bytes * self.mss / self.congestion };
         self.congestion = (self.congestion + gain).min(FULL_BUFFER);
         self.capacity = self.capacity.max((self.capacity + 3 * bytes).min(FULL_BUFFER));
@@ -116,7 +119,8 @@ impl Sender {
     /// After a loss, sending begins again at the first byte that is not acknowledged, with one segment.
     pub(super) fn go_back(&mut self) {
         self.threshold = ((self.highest - self.unacknowledged) / 2).max(10 * self.mss);
-        (self.next, self.congestion) = (self.unacknowledged, self.mss);
+        self.next = self.unacknowledged;
+        self.congestion = self.mss;
     }
 }
 
@@ -150,7 +154,8 @@ impl Socket {
             && self.outgoing.end() + len <= self.outgoing.edge
             && let Some(draw) = self.draw_split(1, self.outgoing.end(), cx)
         {
-            (len, self.outgoing.is_squeezed) = (draw.between(PAGE, len - 1), true);
+            len = draw.between(PAGE, len - 1);
+            self.outgoing.is_squeezed = true;
         }
         self.outgoing.awaits_room |= len < data.len() as u64;
         self.written = cx.record;
@@ -227,7 +232,9 @@ impl Socket {
     fn header(&mut self, flags: u8, seq: u64, now: u64) -> Header {
         self.timers.acknowledge_at = NEVER;
         self.incoming.acknowledged = self.incoming.next;
-        let (ack, has_gap, echo) = (self.incoming.next, self.incoming.has_gap(), self.incoming.stamp);
+        let ack = self.incoming.next;
+        let has_gap = self.incoming.has_gap();
+        let echo = self.incoming.stamp;
         let window = self.incoming.window() as u32;
         Header { from: self.local, to: self.remote, seq, ack, flags, has_gap, window, stamp: stamp(now), echo }
     }

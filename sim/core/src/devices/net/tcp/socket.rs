@@ -123,7 +123,8 @@ impl Socket {
         syn: Option<&Header>,
         cx: &mut Context<'_>,
     ) {
-        (self.local, self.remote) = (local, remote);
+        self.local = local;
+        self.remote = remote;
         self.outgoing = Sender::new(initial, self.is_loopback());
         if let Some(limit) = self.options.given(Setting::MaxSegment) {
             self.outgoing.mss = self.outgoing.mss.min(limit);
@@ -352,13 +353,16 @@ impl Socket {
 
     /// Ends the connection with an error.
     pub(super) fn fail(&mut self, error: i32, cx: &mut Context<'_>) {
-        (self.error, self.arrival) = (Some(Errno(error)), cx.record);
+        self.error = Some(Errno(error));
+        self.arrival = cx.record;
         self.finish(State::Closed, cx);
     }
 
     /// `tcp_done`, or `tcp_time_wait`. What has arrived can still be read.
     pub(super) fn finish(&mut self, state: State, cx: &mut Context<'_>) {
-        (self.state, self.is_read_shut, self.is_write_shut) = (state, true, true);
+        self.state = state;
+        self.is_read_shut = true;
+        self.is_write_shut = true;
         self.outgoing.buffer = VecDeque::new();
         self.incoming.buffer.shrink_to_fit();
         self.stop_timers(cx.now);
@@ -370,7 +374,8 @@ impl Socket {
 #[inline]
 pub(super) fn slices(buffer: &VecDeque<u8>, start: usize, len: usize) -> [&[u8]; 2] {
     let (front, back) = buffer.as_slices();
-    let (split, end) = (front.len(), start + len);
+    let split = front.len();
+    let end = start + len;
     [&front[start.min(split)..end.min(split)], &back[start.saturating_sub(split)..end.saturating_sub(split)]]
 }
 

@@ -80,7 +80,8 @@ impl Default for Timers {
 impl Timers {
     #[inline]
     pub(super) fn hear(&mut self, now: u64) {
-        (self.heard_at, self.probes) = (now, 0);
+        self.heard_at = now;
+        self.probes = 0;
     }
 
     /// Takes the time stamp that an acknowledgement echoes.
@@ -153,7 +154,8 @@ impl Socket {
     /// The connection has made progress.
     #[inline]
     pub(super) fn restart_retries(&mut self, now: u64) {
-        (self.timers.retries, self.timers.stalled_since) = (0, now);
+        self.timers.retries = 0;
+        self.timers.stalled_since = now;
         self.timers.retry_at = if self.is_waiting() { self.next_retry(now) } else { NEVER };
     }
 
@@ -237,7 +239,8 @@ impl Socket {
     /// `tcp_keepalive_timer`: silent while data waits, since retransmission then watches the peer.
     fn keep_alive(&mut self, cx: &mut Context<'_>) {
         let Timers { heard_at, probes, .. } = self.timers;
-        let (silence, idle) = (cx.now - heard_at, self.seconds(Setting::KeepIdle));
+        let silence = cx.now - heard_at;
+        let idle = self.seconds(Setting::KeepIdle);
         let has_failed = match self.user_timeout() {
             Some(timeout) => silence >= timeout && probes > 0,
             None => probes >= self.options[Setting::KeepCount] as u32,

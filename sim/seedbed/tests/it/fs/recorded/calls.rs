@@ -136,7 +136,8 @@ fn with_mapping(file: &File, offset: u64, len: u64, work: impl FnOnce(&mut [u8])
     if offset + len > file.metadata()?.len() {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
-    let (start, len) = (offset / PAGE * PAGE, (offset % PAGE + len) as usize);
+    let start = offset / PAGE * PAGE;
+    let len = (offset % PAGE + len) as usize;
     let protection = libc::PROT_READ | libc::PROT_WRITE;
     // SAFETY: the mapping is new and lies within the file, and nothing else uses the file until it is unmapped.
     unsafe {

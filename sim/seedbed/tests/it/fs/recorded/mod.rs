@@ -101,7 +101,8 @@ fn judge<'a>(model: FileSystem, Sequence { calls, facts, .. }: &'a Sequence, see
 
 /// Judges every `nth` sequence. Prints how tight the models are, and fails with all that they do not allow.
 fn check(record: &str, nth: usize) {
-    let (all, mut errors) = (parse(record), Vec::new());
+    let all = parse(record);
+    let mut errors = Vec::new();
     for (name, file_system) in NAMED {
         let sequences: Vec<_> =
             all.iter().filter(|sequence| sequence.file_system == file_system).step_by(nth).collect();

@@ -33,9 +33,11 @@ pub(super) fn replay(model: FileSystem, seed: u64, calls: &[String]) -> Vec<Poin
     let disks = DiskConfig { model, capacity: Capacity::from_bytes(256 << 10), ..DiskConfig::default() };
     let run = Simulation::builder().seed(seed).disks(disks).build().unwrap().run(|sim| {
         let answer = Rc::new(RefCell::new(None));
-        let (script, said) = (calls.to_vec(), answer.clone());
+        let script = calls.to_vec();
+        let said = answer.clone();
         let node = sim.node("a", move || make_calls(program.clone(), script.clone(), said.clone()));
-        let (mut failing_data, mut failing_journal) = (Vec::new(), Vec::new());
+        let mut failing_data = Vec::new();
+        let mut failing_journal = Vec::new();
         let turn = |call: &str| {
             let set = Box::new(DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() });
             match call {
@@ -56,7 +58,8 @@ pub(super) fn replay(model: FileSystem, seed: u64, calls: &[String]) -> Vec<Poin
 }
 
 async fn make_calls(program: Program, calls: Vec<String>, answer: Rc<RefCell<Option<String>>>) {
-    let (start, mut child) = (time::now() + TURN / 10, program.spawn());
+    let start = time::now() + TURN / 10;
+    let mut child = program.spawn();
     answer.replace(child.next_line().await);
     for (turn, call) in (1..).zip(&calls) {
         time::sleep_until(start + TURN * turn).await;

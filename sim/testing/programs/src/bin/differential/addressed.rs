@@ -97,7 +97,8 @@ fn label(s: &Script, bytes: &[u8]) -> String {
 }
 
 fn stored(s: &Script, call: impl FnOnce(*mut u8, *mut u32) -> Outcome) -> Outcome<(usize, String)> {
-    let (mut bytes, mut len) = ([0; 128], 128);
+    let mut bytes = [0; 128];
+    let mut len = 128;
     let result = call(bytes.as_mut_ptr(), &raw mut len)?;
     Ok((result, label(s, &bytes[..len as usize])))
 }
@@ -131,7 +132,8 @@ fn new_client(s: &mut Script) -> Option<()> {
 }
 
 fn new_pair(s: &mut Script) -> Option<()> {
-    let (kind, mut ends) = (s.pick(&[Stream, Datagram, Packet]), [0; 2]);
+    let kind = s.pick(&[Stream, Datagram, Packet]);
+    let mut ends = [0; 2];
     s.note(format!("socketpair({kind:?})"), sys!(socketpair(AF_UNIX, style(kind), 0, &raw mut ends)))?;
     ends.into_iter().for_each(|number| _ = s.keep(number as usize, kind));
     Some(())
@@ -194,7 +196,8 @@ fn connect_socket(s: &mut Script, fd: Fd) -> Option<()> {
 }
 
 fn disconnect(s: &mut Script) -> Option<()> {
-    let (fd, unspecified) = (s.only(SOCKETS)?, [0u8; 16]);
+    let fd = s.only(SOCKETS)?;
+    let unspecified = [0u8; 16];
     s.note(format!("connect({fd}, AF_UNSPEC)"), sys!(connect(fd.number, unspecified.as_ptr(), 16))).map(drop)
 }
 
@@ -234,16 +237,21 @@ struct Rights {
 fn header(part: &mut libc::iovec, name: (*mut u8, u32), rights: Option<&mut Rights>) -> libc::msghdr {
     // SAFETY: a header of zeros is valid.
     let mut header: libc::msghdr = unsafe { std::mem::zeroed() };
-    (header.msg_name, header.msg_namelen, header.msg_iov, header.msg_iovlen) = (name.0.cast(), name.1, part, 1);
+    header.msg_name = name.0.cast();
+    header.msg_namelen = name.1;
+    header.msg_iov = part;
+    header.msg_iovlen = 1;
     if let Some(rights) = rights {
-        (header.msg_control, header.msg_controllen) = (std::ptr::from_mut(rights).cast(), size_of::<Rights>());
+        header.msg_control = std::ptr::from_mut(rights).cast();
+        header.msg_controllen = size_of::<Rights>();
     }
     header
 }
 
 /// Sends a message, at times with an address. One on a Unix socket may carry a descriptor of `/dev/null`.
 fn send(s: &mut Script) -> Option<()> {
-    let (fd, mut text) = (s.only(SOCKETS)?, s.text().into_bytes());
+    let fd = s.only(SOCKETS)?;
+    let mut text = s.text().into_bytes();
     let is_udp = matches!(fd.kind, Udp | Udp6);
     let mut to = Some(name_for(s, fd)).filter(|_| s.one_in(if is_udp || fd.kind == Datagram { 2 } else { 12 }));
     to.take_if(|_| !may_name_peer(s, fd));
@@ -259,24 +267,27 @@ fn send(s: &mut Script) -> Option<()> {
 }
 
 fn receive(s: &mut Script) -> Option<()> {
-    let (fd, mut buffer) = (s.only(SOCKETS)?, vec![b'-'; s.pick(&[1, 4, 64, 64])]);
+    let fd = s.only(SOCKETS)?;
+    let mut buffer = vec![b'-'; s.pick(&[1, 4, 64, 64])];
     let (flags, names) = s.flags(6, &named![MSG_PEEK, MSG_TRUNC]);
-    let (mut rights, has_room) = (Rights::default(), !s.one_in(4));
+    let mut rights = Rights::default();
+    let has_room = !s.one_in(4);
     let mut part = libc::iovec { iov_base: buffer.as_mut_ptr().cast(), iov_len: buffer.len() };
     let mut name = [0; 128];
     let mut header = header(&mut part, (name.as_mut_ptr(), 128), has_room.then_some(&mut rights));
     let received = data(sys!(recvmsg(fd.number, &raw mut header, flags)), &buffer).map(|received| {
         let passed = (header.msg_controllen > 0).then_some(rights.descriptors[0]);
         passed.inspect(|passed| _ = sys!(close(*passed)));
-        let (flags, sender) =
-            (bits(header.msg_flags, &named![MSG_TRUNC, MSG_CTRUNC]), &name[..header.msg_namelen as _]);
+        let flags = bits(header.msg_flags, &named![MSG_TRUNC, MSG_CTRUNC]);
+        let sender = &name[..header.msg_namelen as _];
         format!("{received}, flags {flags}, from {}, {passed:?}", label(s, sender))
     });
     s.note(format!("recvmsg({fd}, {}, {names}, {has_room})", buffer.len()), received).map(drop)
 }
 
 fn shutdown(s: &mut Script) -> Option<()> {
-    let (fd, (how, name)) = (s.only(SOCKETS)?, s.pick(&named![SHUT_RD, SHUT_WR, SHUT_RDWR]));
+    let fd = s.only(SOCKETS)?;
+    let (how, name) = s.pick(&named![SHUT_RD, SHUT_WR, SHUT_RDWR]);
     s.update(fd, |fd| fd.is_shut = true);
     s.note(format!("shutdown({fd}, {name})"), sys!(shutdown(fd.number, how))).map(drop)
 }
@@ -295,7 +306,8 @@ fn state(s: &mut Script) -> Option<()> {
 }
 
 fn get(fd: Fd, option: i32) -> Outcome<i32> {
-    let (mut value, mut len) = (0, 4);
+    let mut value = 0;
+    let mut len = 4;
     sys!(getsockopt(fd.number, SOL_SOCKET, option, &raw mut value, &raw mut len)).map(|_| value)
 }
 

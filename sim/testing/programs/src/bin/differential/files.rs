@@ -47,7 +47,8 @@ const STEPS: &[Weighted] = &[
 pub fn run(s: &mut Script) {
     if s.is_on_linux {
         // Without its capabilities, permissions bind root as they bind a simulated program.
-        let (header, none) = ([0x2008_0522u32, 0], [0u32; 6]);
+        let header = [0x2008_0522u32, 0];
+        let none = [0u32; 6];
         sys!(syscall(libc::SYS_capset; &raw const header, &raw const none)).unwrap();
     }
     _ = sys!(umask(0o022));
@@ -56,9 +57,11 @@ pub fn run(s: &mut Script) {
 
 /// Reads a directory from its start. The order of the entries is the file system's own.
 fn list(s: &mut Script) -> Option<()> {
-    let (fd, mut buffer) = (s.fd(&[Directory])?, [0u8; 1024]);
+    let fd = s.fd(&[Directory])?;
+    let mut buffer = [0u8; 1024];
     let listed = sys!(syscall(libc::SYS_getdents64; i64::from(fd.number), &raw mut buffer, buffer.len())).map(|len| {
-        let (mut rest, mut entries) = (&buffer[..len], Vec::new());
+        let mut rest = &buffer[..len];
+        let mut entries = Vec::new();
         while !rest.is_empty() {
             let name = CStr::from_bytes_until_nul(&rest[19..]).unwrap().to_string_lossy();
             let marks = [(libc::DT_DIR, "/"), (libc::DT_LNK, "@"), (libc::DT_REG, "")];
@@ -77,7 +80,9 @@ fn offset(s: &mut Script) -> i64 {
 }
 
 fn read(s: &mut Script) -> Option<()> {
-    let (fd, at, mut buffer) = (s.fd(&[File])?, offset(s), [0u8; 16]);
+    let fd = s.fd(&[File])?;
+    let at = offset(s);
+    let mut buffer = [0u8; 16];
     if s.one_in(2) {
         return script::read(s, fd);
     }
@@ -86,7 +91,9 @@ fn read(s: &mut Script) -> Option<()> {
 }
 
 fn write(s: &mut Script) -> Option<()> {
-    let (fd, at, text) = (s.fd(&[File])?, offset(s), s.text());
+    let fd = s.fd(&[File])?;
+    let at = offset(s);
+    let text = s.text();
     if s.one_in(2) {
         return script::write(s, fd, text.as_bytes());
     }
@@ -94,12 +101,15 @@ fn write(s: &mut Script) -> Option<()> {
 }
 
 fn lseek(s: &mut Script) -> Option<()> {
-    let (fd, by, (whence, name)) = (s.only(&[File])?, offset(s), s.pick(&named![SEEK_SET, SEEK_CUR, SEEK_END]));
+    let fd = s.only(&[File])?;
+    let by = offset(s);
+    let (whence, name) = s.pick(&named![SEEK_SET, SEEK_CUR, SEEK_END]);
     s.note(format!("lseek({fd}, {by}, {name})"), sys!(lseek(fd.number, by, whence))).map(drop)
 }
 
 fn resize(s: &mut Script) -> Option<()> {
-    let (fd, len) = (s.fd(&[File])?, offset(s));
+    let fd = s.fd(&[File])?;
+    let len = offset(s);
     if !s.one_in(3) {
         let len = if s.one_in(10) { i64::MAX } else { len };
         let (mode, names) = s.flags(3, &named![FALLOC_FL_KEEP_SIZE, FALLOC_FL_PUNCH_HOLE, FALLOC_FL_ZERO_RANGE]);
@@ -119,9 +129,11 @@ fn fstat(s: &mut Script) -> Option<()> {
 fn sparse(s: &mut Script) -> Option<()> {
     let fd = sys!(open(c".".as_ptr(), O_TMPFILE | O_RDWR; 0o600)).ok()?;
     // `st_blocks` depends on the size of a block, unless all is in whole pages.
-    let (mut done, unit) = (Vec::new(), s.pick(&[1, 4096]));
+    let mut done = Vec::new();
+    let unit = s.pick(&[1, 4096]);
     for _ in 0..4 {
-        let (at, len) = (s.pick(&[0, 1, 4095, 4096, 8192, 9000, 16_384]), s.pick(&[1, 2, 4096, 8192]));
+        let at = s.pick(&[0, 1, 4095, 4096, 8192, 9000, 16_384]);
+        let len = s.pick(&[1, 2, 4096, 8192]);
         let [at, len]: [usize; 2] = [at, len].map(|number: usize| number.next_multiple_of(unit));
         let (name, outcome) = match s.below(4) {
             0 => ("ftruncate to the page of", sys!(ftruncate(fd, at / 4096 * 4096))),
@@ -146,8 +158,11 @@ fn sparse(s: &mut Script) -> Option<()> {
 fn direct(s: &mut Script) -> Option<()> {
     #[repr(align(4096))]
     struct Aligned([u8; 8192]);
-    let (mut buffer, fd) = (Aligned([1; 8192]), sys!(open(c".".as_ptr(), O_TMPFILE | O_RDWR; 0o600)).ok()?);
-    let (skip, len, at) = (s.pick(&[0, 0, 0, 1]), s.pick(&[4096, 4096, 100, 0]), s.pick(&[0, 4096, 8192, 7, 8199]));
+    let mut buffer = Aligned([1; 8192]);
+    let fd = sys!(open(c".".as_ptr(), O_TMPFILE | O_RDWR; 0o600)).ok()?;
+    let skip = s.pick(&[0, 0, 0, 1]);
+    let len = s.pick(&[4096, 4096, 100, 0]);
+    let at = s.pick(&[0, 4096, 8192, 7, 8199]);
     sys!(write(fd, buffer.0.as_ptr(), 8192)).and(sys!(fcntl(fd, libc::F_SETFL; libc::O_DIRECT))).unwrap();
     let (name, outcome) = match (s.one_in(2), buffer.0[skip..].as_mut_ptr()) {
         (true, address) => ("pread", sys!(pread(fd, address, len, at))),
@@ -164,23 +179,27 @@ fn sync(s: &mut Script) -> Option<()> {
 }
 
 fn status_flags(s: &mut Script) -> Option<()> {
-    let (fd, (flags, names)) = (s.any()?, s.flags(2, &named![O_APPEND, O_NONBLOCK, O_RDWR]));
+    let fd = s.any()?;
+    let (flags, names) = s.flags(2, &named![O_APPEND, O_NONBLOCK, O_RDWR]);
     s.note(format!("fcntl({fd}, F_SETFL, {names})"), sys!(fcntl(fd.number, libc::F_SETFL; flags)));
     s.note(format!("fcntl({fd}, F_GETFL)"), sys!(fcntl(fd.number, libc::F_GETFL)).map(|flags| format!("{flags:#o}")))
         .map(drop)
 }
 
 fn flock(s: &mut Script) -> Option<()> {
-    let (fd, (operation, name)) = (s.any()?, s.pick(&named![LOCK_SH, LOCK_EX, LOCK_UN]));
+    let fd = s.any()?;
+    let (operation, name) = s.pick(&named![LOCK_SH, LOCK_EX, LOCK_UN]);
     s.note(format!("flock({fd}, {name})"), sys!(flock(fd.number, operation | libc::LOCK_NB))).map(drop)
 }
 
 /// Of several locks in the way, `F_OFD_GETLK` may report any. So only whether there is one is printed.
 fn lock_range(s: &mut Script) -> Option<()> {
-    let (fd, (operation, name)) = (s.fd(&[File])?, s.pick(&named![F_OFD_SETLK, F_OFD_SETLK, F_OFD_GETLK]));
+    let fd = s.fd(&[File])?;
+    let (operation, name) = s.pick(&named![F_OFD_SETLK, F_OFD_SETLK, F_OFD_GETLK]);
     let (kind, kind_name) =
         s.pick(&named![F_RDLCK, F_WRLCK, F_UNLCK][..if operation == libc::F_OFD_GETLK { 2 } else { 3 }]);
-    let (l_start, l_len) = (offset(s), offset(s));
+    let l_start = offset(s);
+    let l_len = offset(s);
     let mut lock = libc::flock { l_type: kind as i16, l_whence: 0, l_start, l_len, l_pid: 0 };
     let outcome = sys!(fcntl(fd.number, operation; &raw mut lock));
     let is_free = operation == libc::F_OFD_SETLK || i32::from(lock.l_type) == libc::F_UNLCK;

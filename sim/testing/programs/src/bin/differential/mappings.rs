@@ -61,7 +61,9 @@ fn offset(s: &mut Script, pages: usize) -> usize {
 }
 
 fn map(s: &mut Script) -> Option<()> {
-    let ((address, len, pages), (protection, rights), page) = (pages(s), protection(s), s.below(4));
+    let (address, len, pages) = pages(s);
+    let (protection, rights) = protection(s);
+    let page = s.below(4);
     let kinds = [(MAP_SHARED, "shared"), (MAP_PRIVATE, "private"), (MAP_PRIVATE | MAP_ANONYMOUS, "anonymous")];
     let (flags, kind) = kinds[s.pick(&[0, 0, 1, 1, 2])];
     let mapped = sys!(mmap(address, len, protection, flags | MAP_FIXED, s.arena.file, page * PAGE));
@@ -81,7 +83,8 @@ fn reserve(address: usize, len: usize) {
 }
 
 fn protect(s: &mut Script) -> Option<()> {
-    let ((address, len, pages), (protection, rights)) = (pages(s), protection(s));
+    let (address, len, pages) = pages(s);
+    let (protection, rights) = protection(s);
     s.note(format!("mprotect({pages}, {rights})"), sys!(mprotect(address, len, protection))).map(drop)
 }
 
@@ -106,7 +109,8 @@ fn with_pipe<T>(call: impl FnOnce(i32, i32) -> T) -> T {
 }
 
 fn load(s: &mut Script) -> Option<()> {
-    let (offset, mut bytes) = (offset(s, PAGES), [0u8; 4]);
+    let offset = offset(s, PAGES);
+    let mut bytes = [0u8; 4];
     let address = s.arena.start + offset;
     let loaded =
         with_pipe(|reader, writer| sys!(write(writer, address, 4)).and_then(|_| sys!(read(reader, &raw mut bytes, 4))));
@@ -115,7 +119,8 @@ fn load(s: &mut Script) -> Option<()> {
 
 /// Two bytes, which never lie beyond the end of the file in its last page: what becomes of those is unspecified.
 fn store(s: &mut Script) -> Option<()> {
-    let (offset, bytes) = (offset(s, PAGES), [b'a' + s.below(26) as u8; 2]);
+    let offset = offset(s, PAGES);
+    let bytes = [b'a' + s.below(26) as u8; 2];
     (offset % PAGE < 100).then_some(())?;
     let address = s.arena.start + offset;
     let stored = with_pipe(|reader, writer| {
@@ -125,13 +130,15 @@ fn store(s: &mut Script) -> Option<()> {
 }
 
 fn write(s: &mut Script) -> Option<()> {
-    let (offset, bytes) = (s.below(6) * PAGE + s.pick(&[98, PAGE - 4]), [b'A' + s.below(26) as u8; 4]);
+    let offset = s.below(6) * PAGE + s.pick(&[98, PAGE - 4]);
+    let bytes = [b'A' + s.below(26) as u8; 4];
     let written = sys!(pwrite(s.arena.file, &raw const bytes, 4, offset));
     s.note(format!("pwrite({offset:#x}, {})", bytes.escape_ascii()), written).map(drop)
 }
 
 fn read(s: &mut Script) -> Option<()> {
-    let (offset, mut bytes) = (offset(s, 6), [0u8; 4]);
+    let offset = offset(s, 6);
+    let mut bytes = [0u8; 4];
     let read = sys!(pread(s.arena.file, &raw mut bytes, 4, offset));
     s.note(format!("pread({offset:#x})"), data(read, &bytes)).map(drop)
 }

@@ -21,8 +21,10 @@ const ODD: &[&str] = &[
 
 /// A directory descriptor, a path from there, and the two as text. No path leaves the directory.
 fn path(s: &mut Script, usual: &[&str]) -> (i32, CString, String) {
-    let (usual, odd) = (s.pick(usual), s.pick(ODD));
-    let (path, at) = (s.pick(&[usual, usual, odd]), s.fd(&[Directory]).filter(|_| s.one_in(3)));
+    let usual = s.pick(usual);
+    let odd = s.pick(ODD);
+    let path = s.pick(&[usual, usual, odd]);
+    let at = s.fd(&[Directory]).filter(|_| s.one_in(3));
     let path = if is_removed(at.map_or(AT_FDCWD, |at| at.number)) { "a" } else { path };
     let text = at.map_or(format!("{path:?}"), |at| format!("{at}, {path:?}"));
     (at.map_or(AT_FDCWD, |at| at.number), CString::new(path).unwrap(), text)
@@ -63,7 +65,8 @@ fn mode(s: &mut Script) -> u32 {
 }
 
 fn open_with(s: &mut Script, usual: &[&str], flags: i32) -> Option<()> {
-    let ((at, path, text), mode) = (path(s, usual), mode(s));
+    let (at, path, text) = path(s, usual);
+    let mode = mode(s);
     let names = named![O_WRONLY, O_RDWR, O_CREAT, O_EXCL, O_TRUNC, O_APPEND, O_DIRECTORY, O_NOFOLLOW];
     let names = if flags & libc::O_TMPFILE == libc::O_TMPFILE {
         format!("O_TMPFILE|{}", bits(flags & !libc::O_TMPFILE, &names))
@@ -96,20 +99,24 @@ pub fn open_unnamed(s: &mut Script) -> Option<()> {
 }
 
 pub fn mkdir(s: &mut Script) -> Option<()> {
-    let ((at, path, text), mode) = (path(s, DIRECTORIES), s.pick(&[0o777, 0o750]));
+    let (at, path, text) = path(s, DIRECTORIES);
+    let mode = s.pick(&[0o777, 0o750]);
     s.note(format!("mkdir({text}, {mode:o})"), sys!(mkdirat(at, path.as_ptr(), mode))).map(drop)
 }
 
 pub fn unlink(s: &mut Script) -> Option<()> {
-    let ((at, path, text), (flags, name)) = (any_path(s), s.pick(&[(0, "unlink"), (libc::AT_REMOVEDIR, "rmdir")]));
+    let (at, path, text) = any_path(s);
+    let (flags, name) = s.pick(&[(0, "unlink"), (libc::AT_REMOVEDIR, "rmdir")]);
     s.note(format!("{name}({text})"), sys!(unlinkat(at, path.as_ptr(), flags))).map(drop)
 }
 
 pub fn rename(s: &mut Script) -> Option<()> {
     let kinds =
         [(0, "rename"), (0, "rename"), (libc::RENAME_NOREPLACE, "noreplace"), (libc::RENAME_EXCHANGE, "exchange")];
-    let (usual, (flags, name)) = (s.pick(&[FILES, DIRECTORIES]), s.pick(&kinds));
-    let (from, to) = (path(s, usual), path(s, usual));
+    let usual = s.pick(&[FILES, DIRECTORIES]);
+    let (flags, name) = s.pick(&kinds);
+    let from = path(s, usual);
+    let to = path(s, usual);
     let renamed = sys!(renameat2(from.0, from.1.as_ptr(), to.0, to.1.as_ptr(), flags));
     let renamed = renamed.map_err(|errno| if is_removed(from.0) || is_removed(to.0) { libc::ENOENT } else { errno });
     let has_slash = [&from, &to].iter().any(|(_, path, _)| path.to_bytes().ends_with(b"/"));
@@ -119,14 +126,17 @@ pub fn rename(s: &mut Script) -> Option<()> {
 }
 
 pub fn link(s: &mut Script) -> Option<()> {
-    let (from, to, (flags, names)) = (path(s, FILES), path(s, FILES), s.flags(3, &named![AT_SYMLINK_FOLLOW]));
+    let from = path(s, FILES);
+    let to = path(s, FILES);
+    let (flags, names) = s.flags(3, &named![AT_SYMLINK_FOLLOW]);
     let linked = sys!(linkat(from.0, from.1.as_ptr(), to.0, to.1.as_ptr(), flags));
     s.note(format!("link({}, {}, {names})", from.2, to.2), linked).map(drop)
 }
 
 /// Gives a name to an open file, in one of the two ways.
 pub fn link_descriptor(s: &mut Script) -> Option<()> {
-    let (fd, to) = (s.fd(&[File])?, path(s, &["b", "e", "d/a"]));
+    let fd = s.fd(&[File])?;
+    let to = path(s, &["b", "e", "d/a"]);
     let link = |from: &CStr, flags| sys!(linkat(fd.number, from.as_ptr(), to.0, to.1.as_ptr(), flags));
     let by_path = || link(&CString::new(format!("/proc/self/fd/{}", fd.number)).unwrap(), AT_SYMLINK_FOLLOW);
     let linked = match s.one_in(2).then(|| link(c"", AT_EMPTY_PATH)) {
@@ -138,28 +148,33 @@ pub fn link_descriptor(s: &mut Script) -> Option<()> {
 }
 
 pub fn symlink(s: &mut Script) -> Option<()> {
-    let (target, (at, path, text)) = (CString::new(s.pick(TARGETS)).unwrap(), path(s, LINKS));
+    let target = CString::new(s.pick(TARGETS)).unwrap();
+    let (at, path, text) = path(s, LINKS);
     s.note(format!("symlink({target:?}, {text})"), sys!(symlinkat(target.as_ptr(), at, path.as_ptr()))).map(drop)
 }
 
 pub fn readlink(s: &mut Script) -> Option<()> {
-    let ((at, path, text), mut buffer) = (path(s, LINKS), [0u8; 4]);
+    let (at, path, text) = path(s, LINKS);
+    let mut buffer = [0u8; 4];
     let read = sys!(readlinkat(at, path.as_ptr(), &raw mut buffer, buffer.len()));
     s.note(format!("readlink({text})"), data(read, &buffer)).map(drop)
 }
 
 pub fn stat(s: &mut Script) -> Option<()> {
-    let ((at, path, text), (flags, name)) = (any_path(s), s.pick(&[(0, "stat"), (libc::AT_SYMLINK_NOFOLLOW, "lstat")]));
+    let (at, path, text) = any_path(s);
+    let (flags, name) = s.pick(&[(0, "stat"), (libc::AT_SYMLINK_NOFOLLOW, "lstat")]);
     s.note(format!("{name}({text})"), stat_of(at, &path, flags).map(describe)).map(drop)
 }
 
 pub fn access(s: &mut Script) -> Option<()> {
-    let ((at, path, text), (wanted, names)) = (any_path(s), s.flags(3, &named![R_OK, W_OK, X_OK]));
+    let (at, path, text) = any_path(s);
+    let (wanted, names) = s.flags(3, &named![R_OK, W_OK, X_OK]);
     s.note(format!("access({text}, {names})"), sys!(faccessat(at, path.as_ptr(), wanted, 0))).map(drop)
 }
 
 pub fn truncate(s: &mut Script) -> Option<()> {
-    let ((_, path, _), len) = (path(s, FILES), s.below(20));
+    let (_, path, _) = path(s, FILES);
+    let len = s.below(20);
     // File systems differ in whether the time changes if the length does not.
     (!is_removed(AT_FDCWD)
         && !stat_of(AT_FDCWD, &path, 0).is_ok_and(|it| !is_directory(&it) && it.st_size == len as i64))
@@ -169,7 +184,8 @@ pub fn truncate(s: &mut Script) -> Option<()> {
 
 /// A directory keeps the rights of its owner, so that the script gets further.
 pub fn chmod(s: &mut Script) -> Option<()> {
-    let ((at, path, text), mode) = (any_path(s), mode(s));
+    let (at, path, text) = any_path(s);
+    let mode = mode(s);
     let mode = if stat_of(at, &path, 0).is_ok_and(|status| is_directory(&status)) { mode | 0o700 } else { mode };
     s.note(format!("chmod({text}, {mode:o})"), sys!(fchmodat(at, path.as_ptr(), mode, 0))).map(drop)
 }
@@ -184,7 +200,8 @@ pub fn restrict(s: &mut Script) -> Option<()> {
     if s.one_in(2) && !is_removed(AT_FDCWD) {
         s.keep(sys!(open(c".".as_ptr(), O_DIRECTORY)).ok()?, Directory);
     }
-    let (fd, mode) = (s.only(&[Directory]).filter(|fd| !is_removed(fd.number))?, s.pick(&[0o300, 0o500, 0o600]));
+    let fd = s.only(&[Directory]).filter(|fd| !is_removed(fd.number))?;
+    let mode = s.pick(&[0o300, 0o500, 0o600]);
     s.note(format!("fchmod({fd}, {mode:o})"), sys!(fchmod(fd.number, mode)));
     let steps: [Step; _] = [create, open_directory, open_unnamed, mkdir, unlink, rename, link, symlink, stat, chdir];
     (0..4).take_while(|_| !is_removed(fd.number)).for_each(|_| _ = s.pick(&steps)(s));
@@ -192,8 +209,8 @@ pub fn restrict(s: &mut Script) -> Option<()> {
 }
 
 pub fn set_times(s: &mut Script) -> Option<()> {
-    let (tv_sec, tv_nsec) =
-        (s.below(100) as i64, s.pick(&[0, 1, 7, 999_999_999, -1, libc::UTIME_NOW, libc::UTIME_OMIT]));
+    let tv_sec = s.below(100) as i64;
+    let tv_nsec = s.pick(&[0, 1, 7, 999_999_999, -1, libc::UTIME_NOW, libc::UTIME_OMIT]);
     let times = [libc::timespec { tv_sec, tv_nsec }; 2];
     if s.one_in(2) {
         let fd = s.any()?;
@@ -201,7 +218,8 @@ pub fn set_times(s: &mut Script) -> Option<()> {
             .note(format!("futimens({fd}, {tv_sec}, {tv_nsec})"), sys!(futimens(fd.number, &raw const times)))
             .map(drop);
     }
-    let ((at, path, text), (flags, names)) = (any_path(s), s.flags(3, &named![AT_SYMLINK_NOFOLLOW]));
+    let (at, path, text) = any_path(s);
+    let (flags, names) = s.flags(3, &named![AT_SYMLINK_NOFOLLOW]);
     let set = sys!(utimensat(at, path.as_ptr(), &raw const times, flags));
     s.note(format!("utimensat({text}, {tv_sec}, {tv_nsec}, {names})"), set).map(drop)
 }

@@ -123,7 +123,8 @@ impl Script<'_> {
         let kept = steps.iter().filter(|_| !self.one_in(4));
         let urn: Vec<Step> = kept.flat_map(|&(weight, step)| std::iter::repeat_n(step, weight)).collect();
         for index in 0..STEPS {
-            (self.step, self.state) = (index as u64, self.number << 32 | (index as u64 + 1) << 16);
+            self.step = index as u64;
+            self.state = self.number << 32 | (index as u64 + 1) << 16;
             if !self.skipped.contains(&self.step) {
                 opening.get(index).copied().unwrap_or_else(|| self.pick(&urn))(self);
             }
@@ -236,7 +237,8 @@ pub fn close(s: &mut Script) -> Option<()> {
 }
 
 pub fn dup(s: &mut Script) -> Option<()> {
-    let (old, new) = (s.any()?, s.any()?);
+    let old = s.any()?;
+    let new = s.any()?;
     let number = if s.one_in(4) {
         s.forget(new);
         s.note(format!("dup2({old}, {new})"), sys!(dup2(old.number, new.number)))

@@ -28,10 +28,12 @@ const STEPS: &[Weighted] = &[
 static HANDLED: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 extern "C" fn handler(signal: i32, info: &libc::siginfo_t, context: &libc::ucontext_t) {
-    let (mut mask, mut stack) = (set_of(0), no_stack());
+    let mut mask = set_of(0);
+    let mut stack = no_stack();
     sys!(sigprocmask(SIG_BLOCK, ptr::null::<sigset_t>(), &raw mut mask)).unwrap();
     sys!(sigaltstack(ptr::null::<libc::stack_t>(), &raw mut stack)).unwrap();
-    let (now, before) = (members(&mask), members(&context.uc_sigmask));
+    let now = members(&mask);
+    let before = members(&context.uc_sigmask);
     let seen = format!("{} blocking {now:?} after {before:?} on stack {}", describe(signal, info), stack.ss_flags);
     HANDLED.lock().unwrap().push(seen);
 }
@@ -84,7 +86,8 @@ fn act(signal: i32, handler: usize, flags: i32, mask: usize) -> Outcome<i32> {
 }
 
 fn set_action(s: &mut Script) -> Option<()> {
-    let (signal, mask) = (s.pick(&SIGNALS), s.below(32) & s.below(32));
+    let signal = s.pick(&SIGNALS);
+    let mask = s.below(32) & s.below(32);
     // Only this signal is harmless once its action is the default again.
     let is_harmless = signal == libc::SIGWINCH;
     let names = named![SA_NODEFER, SA_ONSTACK, SA_RESETHAND];
@@ -96,7 +99,8 @@ fn set_action(s: &mut Script) -> Option<()> {
 
 fn set_mask(s: &mut Script) -> Option<()> {
     let (how, name) = s.pick(&[(SIG_BLOCK, "BLOCK"), (SIG_UNBLOCK, "UNBLOCK"), (SIG_SETMASK, "SETMASK")]);
-    let (new, mut old) = (set_of(s.below(32)), set_of(0));
+    let new = set_of(s.below(32));
+    let mut old = set_of(0);
     let outcome = sys!(sigprocmask(how, &raw const new, &raw mut old)).map(|_| format!("{:?}", members(&old)));
     note(s, format!("sigprocmask({name}, {:?})", members(&new)), outcome)
 }
@@ -105,7 +109,9 @@ fn send(s: &mut Script) -> Option<()> {
     unsafe extern "C" {
         fn sigqueue(process: i32, signal: i32, value: *mut c_void) -> i32;
     }
-    let (signal, process, value) = (s.pick(&SIGNALS), std::process::id(), s.below(100));
+    let signal = s.pick(&SIGNALS);
+    let process = std::process::id();
+    let value = s.below(100);
     match s.below(3) {
         0 => note(s, format!("kill({signal})"), sys!(kill(process, signal))),
         1 => note(s, format!("raise({signal})"), sys!(syscall(libc::SYS_tgkill; process, process, signal))),
@@ -127,7 +133,8 @@ const NO_TIME: libc::timespec = libc::timespec { tv_sec: 0, tv_nsec: 0 };
 
 fn take(s: &mut Script) -> Option<()> {
     // SAFETY: zeros are valid information.
-    let (set, mut info) = (set_of(s.below(32)), unsafe { mem::zeroed() });
+    let set = set_of(s.below(32));
+    let mut info = unsafe { mem::zeroed() };
     let taken = sys!(sigtimedwait(&raw const set, &raw mut info, &NO_TIME as *const _));
     note(s, format!("sigtimedwait({:?})", members(&set)), taken.map(|signal| describe(signal as i32, &info)))
 }
@@ -141,8 +148,10 @@ fn poll_with_mask(s: &mut Script) -> Option<()> {
 fn set_stack(s: &mut Script) -> Option<()> {
     const SIZE: usize = 1 << 20;
     static mut STACK: [u8; SIZE] = [0; SIZE];
-    let (ss_size, ss_flags) = (s.pick(&[SIZE, SIZE, SIZE, 100]), s.pick(&[0, 0, 0, libc::SS_DISABLE, 77]));
-    let (new, mut old) = (libc::stack_t { ss_sp: (&raw mut STACK).cast(), ss_flags, ss_size }, no_stack());
+    let ss_size = s.pick(&[SIZE, SIZE, SIZE, 100]);
+    let ss_flags = s.pick(&[0, 0, 0, libc::SS_DISABLE, 77]);
+    let new = libc::stack_t { ss_sp: (&raw mut STACK).cast(), ss_flags, ss_size };
+    let mut old = no_stack();
     let outcome = sys!(sigaltstack(&raw const new, &raw mut old)).map(|_| format!("{} {}", old.ss_flags, old.ss_size));
     note(s, format!("sigaltstack({ss_size}, {ss_flags})"), outcome)
 }
@@ -155,7 +164,8 @@ fn new_signalfd(s: &mut Script) -> Option<()> {
 }
 
 fn read_signalfd(s: &mut Script) -> Option<()> {
-    let (fd, len) = (s.any()?, s.pick(&[127, 128, 128, 300]));
+    let fd = s.any()?;
+    let len = s.pick(&[127, 128, 128, 300]);
     let events = crate::streams::events(fd);
     // SAFETY: zeros are valid records.
     let mut records: [libc::signalfd_siginfo; 3] = unsafe { mem::zeroed() };

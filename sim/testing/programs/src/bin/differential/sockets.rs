@@ -19,7 +19,8 @@ pub fn addresses(script: u64) -> Vec<SocketAddrV4> {
     let ip = Ipv4Addr::from_bits(0x7F01_0000 + host as u32);
     let is_free = |address: &SocketAddrV4| {
         [libc::SOCK_STREAM, libc::SOCK_DGRAM].into_iter().all(|kind| {
-            let (fd, address) = (sys!(socket(AF_INET, kind, 0)).unwrap(), sockaddr(*address));
+            let fd = sys!(socket(AF_INET, kind, 0)).unwrap();
+            let address = sockaddr(*address);
             sys!(bind(fd, &raw const address, LEN)).and(Ok(())).is_ok() & sys!(close(fd)).is_ok()
         })
     };
@@ -36,7 +37,8 @@ pub fn settle(s: &Script) {
     let sockets = || s.open().filter(|fd| matches!(fd.kind, Tcp | Listener));
     let waits = |fd: Fd| {
         // A `tcp_info` has the state in its first byte, and the unacknowledged segments in its seventh word.
-        let (mut info, mut len) = ([0u32; 7], 28);
+        let mut info = [0u32; 7];
+        let mut len = 28;
         sys!(getsockopt(fd.number, IPPROTO_TCP, libc::TCP_INFO, &raw mut info, &raw mut len)).unwrap();
         let is_connected = ![2, 7, 10].contains(&(info[0] & 0xFF));
         is_connected && info[6] > 0
@@ -63,7 +65,8 @@ fn address(s: &mut Script) -> (sockaddr_in, String) {
 
 /// Makes a call that stores an address, and names that.
 fn with_address<T>(s: &Script, call: impl FnOnce(*mut sockaddr_in, *mut u32) -> Outcome<T>) -> Outcome<(T, String)> {
-    let (mut address, mut len) = (sockaddr(SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0)), LEN as u32);
+    let mut address = sockaddr(SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0));
+    let mut len = LEN as u32;
     let result = call(&raw mut address, &raw mut len)?;
     let port = u16::from_be(address.sin_port);
     let name = match s.addresses.iter().position(|known| known.port() == port) {
@@ -92,7 +95,8 @@ fn socket(s: &mut Script, kind: Kind) -> Option<Fd> {
 
 fn bind_to(s: &mut Script, fd: Fd, (mut address, mut name): (sockaddr_in, String)) -> Option<()> {
     if s.one_in(16) {
-        (address.sin_port, name) = (0, "any port".into());
+        address.sin_port = 0;
+        name = "any port".into();
     }
     s.note(format!("bind({fd}, {name})"), sys!(bind(fd.number, &raw const address, LEN))).map(drop)
 }
@@ -117,20 +121,24 @@ pub fn new_tcp(s: &mut Script) -> Option<()> {
 
 pub fn new_listener(s: &mut Script) -> Option<()> {
     let is_first = s.open().all(|fd| fd.kind != Listener);
-    let (fd, to) = (socket(s, Tcp)?, address(s));
+    let fd = socket(s, Tcp)?;
+    let to = address(s);
     bind_to(s, fd, if is_first { (sockaddr(s.addresses[0]), "port0".into()) } else { to })?;
     listen_on(s, fd)
 }
 
 pub fn new_client(s: &mut Script) -> Option<()> {
-    let (fd, to) = (socket(s, Tcp)?, address(s));
+    let fd = socket(s, Tcp)?;
+    let to = address(s);
     let to = if s.one_in(3) { to } else { (sockaddr(s.addresses[0]), "port0".into()) };
     connect_to(s, fd, to)
 }
 
 /// The two ends of a new connection, with small buffers.
 pub fn connection(s: &mut Script) -> Option<[Fd; 2]> {
-    let (listener, client, to) = (socket(s, Tcp)?, socket(s, Tcp)?, (sockaddr(s.addresses[2]), String::from("port2")));
+    let listener = socket(s, Tcp)?;
+    let client = socket(s, Tcp)?;
+    let to = (sockaddr(s.addresses[2]), String::from("port2"));
     set(client, SOL_SOCKET, libc::SO_SNDBUF, &[1 << 16])
         .and(set(listener, SOL_SOCKET, libc::SO_RCVBUF, &[1 << 16]))
         .unwrap();
@@ -142,12 +150,14 @@ pub fn connection(s: &mut Script) -> Option<[Fd; 2]> {
 }
 
 pub fn new_udp(s: &mut Script) -> Option<()> {
-    let (fd, to) = (socket(s, Udp)?, address(s));
+    let fd = socket(s, Udp)?;
+    let to = address(s);
     if s.one_in(4) { None } else { bind_to(s, fd, to) }
 }
 
 pub fn bind(s: &mut Script) -> Option<()> {
-    let (fd, to) = (s.only(&[Tcp, Listener, Udp, Pipe])?, address(s));
+    let fd = s.only(&[Tcp, Listener, Udp, Pipe])?;
+    let to = address(s);
     let has_ended = events(fd).contains(if fd.kind == Listener { "HUP" } else { "RDHUP" });
     (!has_ended || fd.kind != Listener && !fd.has_connected).then_some(())?;
     bind_to(s, fd, to)
@@ -159,7 +169,8 @@ pub fn listen(s: &mut Script) -> Option<()> {
 }
 
 pub fn connect(s: &mut Script) -> Option<()> {
-    let (fd, to) = (s.only(&[Tcp, Listener, Udp, Pipe])?, address(s));
+    let fd = s.only(&[Tcp, Listener, Udp, Pipe])?;
+    let to = address(s);
     connect_to(s, fd, to)
 }
 
@@ -178,7 +189,9 @@ fn accept_from(s: &mut Script, fd: Fd) -> Option<Fd> {
 }
 
 pub fn send(s: &mut Script) -> Option<()> {
-    let (fd, text, (address, name)) = (s.fd(CONNECTED)?, s.text(), address(s));
+    let fd = s.fd(CONNECTED)?;
+    let text = s.text();
+    let (address, name) = address(s);
     if fd.kind == Pair || s.one_in(if fd.kind == Udp { 3 } else { 1 }) {
         return s.note(format!("send({fd}, {text:?})"), sys!(send(fd.number, text.as_ptr(), text.len(), 0))).map(drop);
     }
@@ -187,13 +200,16 @@ pub fn send(s: &mut Script) -> Option<()> {
 }
 
 pub fn recv(s: &mut Script) -> Option<()> {
-    let (fd, mut buffer) = (s.fd(CONNECTED)?, vec![b'-'; s.pick(&[0, 1, 4, 64, 64, 64])]);
+    let fd = s.fd(CONNECTED)?;
+    let mut buffer = vec![b'-'; s.pick(&[0, 1, 4, 64, 64, 64])];
     let (flags, names) = s.flags(6, &named![MSG_PEEK, MSG_TRUNC, MSG_WAITALL]);
     let received = with_address(s, |address, len| {
         let mut part = libc::iovec { iov_base: buffer.as_mut_ptr().cast(), iov_len: buffer.len() };
         // SAFETY: a header of zeros is valid, and `len` points to a length.
         let mut header = unsafe { libc::msghdr { msg_namelen: *len, ..std::mem::zeroed() } };
-        (header.msg_name, header.msg_iov, header.msg_iovlen) = (address.cast(), &raw mut part, 1);
+        header.msg_name = address.cast();
+        header.msg_iov = &raw mut part;
+        header.msg_iovlen = 1;
         let received = data(sys!(recvmsg(fd.number, &raw mut header, flags)), &buffer)?;
         // SAFETY: as above.
         unsafe { *len = header.msg_namelen };
@@ -204,7 +220,8 @@ pub fn recv(s: &mut Script) -> Option<()> {
 }
 
 pub fn shutdown(s: &mut Script) -> Option<()> {
-    let (fd, (how, name)) = (s.fd(CONNECTED)?, s.pick(&named![SHUT_RD, SHUT_WR, SHUT_WR, SHUT_RDWR]));
+    let fd = s.fd(CONNECTED)?;
+    let (how, name) = s.pick(&named![SHUT_RD, SHUT_WR, SHUT_WR, SHUT_RDWR]);
     s.is_ordered &= fd.kind != Tcp || how == libc::SHUT_RD;
     s.note(format!("shutdown({fd}, {name})"), sys!(shutdown(fd.number, how))).map(drop)
 }
@@ -227,7 +244,8 @@ pub fn names(s: &mut Script) -> Option<()> {
 }
 
 fn get(fd: Fd, level: i32, name: i32) -> Outcome<i32> {
-    let (mut value, mut len) = (0, 4);
+    let mut value = 0;
+    let mut len = 4;
     sys!(getsockopt(fd.number, level, name, &raw mut value, &raw mut len)).map(|_| value)
 }
 
@@ -241,8 +259,9 @@ pub fn option(s: &mut Script) -> Option<()> {
     let of_socket = named![SO_TYPE, SO_DOMAIN, SO_PROTOCOL, SO_ACCEPTCONN, SO_KEEPALIVE, SO_BROADCAST, SO_REUSEADDR];
     let of_tcp = named![TCP_KEEPIDLE, TCP_KEEPINTVL, TCP_KEEPCNT, TCP_USER_TIMEOUT];
     let (level, options) = s.pick(&[(SOL_SOCKET, &of_socket[..]), (IPPROTO_TCP, &of_tcp)]);
-    let (fd, (option, name), value) =
-        (s.only(&[Tcp, Listener, Udp])?, s.pick(options), s.pick(&[-1, 0, 30_000, 40_000]));
+    let fd = s.only(&[Tcp, Listener, Udp])?;
+    let (option, name) = s.pick(options);
+    let value = s.pick(&[-1, 0, 30_000, 40_000]);
     // The defaults of keep-alive are settings of the host.
     let has_default = level == SOL_SOCKET || option == libc::TCP_USER_TIMEOUT;
     if !has_default || s.one_in(2) && (fd.kind, option) != (Udp, libc::SO_REUSEADDR) {
@@ -253,7 +272,8 @@ pub fn option(s: &mut Script) -> Option<()> {
 
 /// What tells the states of a connection apart: the events, whether it has a peer, two reads and a write.
 pub fn state(s: &mut Script) -> Option<()> {
-    let (fd, mut buffer) = (s.only(&[Tcp])?, [0u8; 1024]);
+    let fd = s.only(&[Tcp])?;
+    let mut buffer = [0u8; 1024];
     let mut seen = vec![events(fd)];
     seen.push(show(with_address(s, |address, len| sys!(getpeername(fd.number, address, len))).map(|_| "peer")));
     let mut read = || show(sys!(read(fd.number, &raw mut buffer, 1024)).map(|len| if len == 0 { "0" } else { "data" }));

@@ -91,13 +91,15 @@ fn new_pair(s: &mut Script) -> Option<()> {
 
 /// Closes a socket of a pair, at times with unread data.
 fn close_pair(s: &mut Script) -> Option<()> {
-    let (fd, other) = (s.only(&[Pair])?, s.only(&[Pair])?);
+    let fd = s.only(&[Pair])?;
+    let other = s.only(&[Pair])?;
     script::write(s, other, b"x");
     s.close(fd)
 }
 
 fn new_eventfd(s: &mut Script) -> Option<()> {
-    let (count, (flags, names)) = (s.below(3), s.flags(3, &named![EFD_SEMAPHORE]));
+    let count = s.below(3);
+    let (flags, names) = s.flags(3, &named![EFD_SEMAPHORE]);
     let number = s.note(format!("eventfd({count}, {names})"), sys!(eventfd(count, flags | O_NONBLOCK)))?;
     s.keep(number, Event).map(drop)
 }
@@ -115,8 +117,9 @@ fn read(s: &mut Script) -> Option<()> {
 }
 
 fn write(s: &mut Script) -> Option<()> {
-    let (fd, text, count) =
-        (s.fd(&[Tcp, Udp, Pair, Pipe, Event])?, s.text(), s.pick(&[0, 1, 1, 2, u64::MAX - 2, u64::MAX]));
+    let fd = s.fd(&[Tcp, Udp, Pair, Pipe, Event])?;
+    let text = s.text();
+    let count = s.pick(&[0, 1, 1, 2, u64::MAX - 2, u64::MAX]);
     let count = &count.to_ne_bytes()[..s.pick(&[4, 8, 8, 8, 8])];
     script::write(s, fd, if fd.kind == Event { count } else { text.as_bytes() })
 }
@@ -129,10 +132,12 @@ fn readable_bytes(s: &mut Script) -> Option<()> {
 
 /// Fills a new stream until no more fits, and reads it all. The amount depends on the kernel's memory accounting.
 fn fill_and_drain(s: &mut Script) -> Option<()> {
-    let (epoll, kind) = (s.only(&[Epoll])?, s.pick(&[Tcp, Pipe, Pair]));
+    let epoll = s.only(&[Epoll])?;
+    let kind = s.pick(&[Tcp, Pipe, Pair]);
     let [reader, writer] = if kind == Tcp { sockets::connection(s)? } else { ends(s, kind)? };
     control(s, epoll, (EPOLL_CTL_ADD, "ADD"), writer, libc::EPOLLOUT | libc::EPOLLET)?;
-    let (mut buffer, mut unread) = (vec![0u8; 1 << 16], 0);
+    let mut buffer = vec![0u8; 1 << 16];
+    let mut unread = 0;
     let error = loop {
         match sys!(write(writer.number, buffer.as_ptr(), buffer.len())) {
             Ok(len) => unread += len,
@@ -164,7 +169,8 @@ fn control(s: &mut Script, epoll: Fd, (operation, name): (i32, &str), fd: Fd, ev
 }
 
 fn control_any(s: &mut Script, operation: (i32, &str)) -> Option<()> {
-    let (epoll, fd) = (s.fd(&[Epoll])?, s.any()?);
+    let epoll = s.fd(&[Epoll])?;
+    let fd = s.any()?;
     let events = interest(s) | s.pick(&[0, libc::EPOLLET, libc::EPOLLET, libc::EPOLLET, libc::EPOLLONESHOT]);
     control(s, epoll, operation, fd, events)
 }
@@ -186,12 +192,14 @@ fn list(events: impl Iterator<Item = (i32, i32)>) -> String {
 }
 
 fn epoll_wait(s: &mut Script) -> Option<()> {
-    let (epoll, most) = (s.fd(&[Epoll])?, s.pick(&[1, 2, 32, 32, 32, 32]));
+    let epoll = s.fd(&[Epoll])?;
+    let most = s.pick(&[1, 2, 32, 32, 32, 32]);
     wait(s, epoll, most)
 }
 
 fn wait(s: &mut Script, epoll: Fd, most: i32) -> Option<()> {
-    let (mut ready, most) = ([epoll_event { events: 0, u64: 0 }; 32], if s.is_ordered { most } else { 32 });
+    let mut ready = [epoll_event { events: 0, u64: 0 }; 32];
+    let most = if s.is_ordered { most } else { 32 };
     let ready = sys!(epoll_wait(epoll.number, &raw mut ready, most, 0)).map(|count| {
         if !s.is_ordered {
             ready[..count].sort_by_key(|event| (event.u64, event.events));
@@ -221,7 +229,8 @@ fn poll(s: &mut Script) -> Option<()> {
 fn select(s: &mut Script) -> Option<()> {
     let open = s.open().fold(0, |set, fd| set | 1 << fd.number);
     let asked = [(); 3].map(|()| s.below(1 << 32) & if s.one_in(30) { !7 } else { open });
-    let (mut sets, mut timeout) = (asked, libc::timeval { tv_sec: 0, tv_usec: 0 });
+    let mut sets = asked;
+    let mut timeout = libc::timeval { tv_sec: 0, tv_usec: 0 };
     let count = sys!(select(32, &raw mut sets[0], &raw mut sets[1], &raw mut sets[2], &raw mut timeout));
     s.note(format!("select({asked:x?})"), count.map(|count| format!("{count} {sets:x?}"))).map(drop)
 }

@@ -28,7 +28,8 @@ impl Response {
 }
 
 pub fn serve(mut stream: &TcpStream) -> io::Result<()> {
-    let (mut reader, mut session) = (BufReader::new(stream), Session::default());
+    let mut reader = BufReader::new(stream);
+    let mut session = Session::default();
     loop {
         if quirks::now("announces-idle-timeout") && is_idle(&mut reader)? {
             return stream.write_all(b"HTTP/1.1 408 Request Timeout\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
@@ -93,7 +94,8 @@ fn respond(session: &mut Session, path: &str, body: &str) -> Response {
 
 /// Where a request is redirected although this server could perform it.
 fn location(path: &str) -> Option<String> {
-    let (host, up) = (crate::hostname(), "../".repeat(path.matches('/').count() - 1));
+    let host = crate::hostname();
+    let up = "../".repeat(path.matches('/').count() - 1);
     let forms = [
         ("relative-location", format!("{up}./moved{path}?from=a b#top")),
         ("location-without-scheme", format!("//{host}/moved{path}")),
@@ -127,7 +129,8 @@ fn gzip(data: &[u8]) -> String {
     let shift = |crc: u32, _| (crc >> 1) ^ ((crc & 1) * 0xedb8_8320);
     let crc = !data.iter().fold(!0, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), shift));
     let crc = crc ^ u32::from(!data.is_empty() && quirks::now("wrong-checksum"));
-    let (head, len) = (b"\x1f\x8b\x08\0\0\0\0\0\0\xff\x01", data.len() as u16);
+    let head = b"\x1f\x8b\x08\0\0\0\0\0\0\xff\x01";
+    let len = data.len() as u16;
     let tail = [crc.to_le_bytes(), u32::from(len).to_le_bytes()].concat();
     [head, &len.to_le_bytes()[..], &(!len).to_le_bytes(), data, &tail].concat().into_iter().map(char::from).collect()
 }

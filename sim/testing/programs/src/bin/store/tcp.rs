@@ -15,7 +15,8 @@ pub enum Dialect {
 }
 
 pub fn serve(stream: &TcpStream, dialect: Dialect) -> io::Result<()> {
-    let (mut password, mut session) = (env::var("PASSWORD").ok(), Session::default());
+    let mut password = env::var("PASSWORD").ok();
+    let mut session = Session::default();
     for line in BufReader::new(stream).lines() {
         let line = match dialect {
             Dialect::Lines => line?,

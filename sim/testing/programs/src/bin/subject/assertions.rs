@@ -7,7 +7,8 @@ use std::{env, thread};
 /// Copies `/etc/assertions`: at once and appending, as the SDK 0.4 opens its file, or else as 0.2 does, which truncates
 /// and writes in pieces. That takes a thread for each line.
 pub fn assertions(is_old: bool) {
-    let (path, text) = (env::var("ANTITHESIS_SDK_LOCAL_OUTPUT").unwrap(), fs::read("/etc/assertions").unwrap());
+    let path = env::var("ANTITHESIS_SDK_LOCAL_OUTPUT").unwrap();
+    let text = fs::read("/etc/assertions").unwrap();
     let mut file = &File::options().create(true).write(true).append(!is_old).truncate(is_old).open(path).unwrap();
     if !is_old {
         return file.write_all(&text).unwrap();

@@ -32,7 +32,9 @@ pub fn fail(how: &str) {
         "fault" => write_through(64 as *mut u8),
         "overflow" => drop(thread::spawn(|| recurse(0)).join()),
         "deadlock" => {
-            let (one, other, barrier) = (Mutex::new(()), Mutex::new(()), Barrier::new(2));
+            let one = Mutex::new(());
+            let other = Mutex::new(());
+            let barrier = Barrier::new(2);
             thread::scope(|scope| {
                 thread::Builder::new()
                     .name("other".into())

@@ -95,13 +95,15 @@ pub fn boots() {
     synced.write_all(b"x").and_then(|()| synced.sync_all()).and_then(|()| File::open(".")?.sync_all()).unwrap();
     fs::write("unsynced", b"x").unwrap();
     crate::mappings::Map::of(&crate::mappings::create("mapped", 4096), 4096).set(0, 1);
-    let (_loud, _memory) = (Loud, std::hint::black_box(vec![1u8; 256 << 10]));
+    let _loud = Loud;
+    let _memory = std::hint::black_box(vec![1u8; 256 << 10]);
     thread::spawn(|| thread::sleep(std::time::Duration::MAX)).join().unwrap();
 }
 
 /// Keeps the last datagram that is not empty in a file, and answers each datagram with that file.
 pub fn register(syncs: bool) {
-    let (socket, mut bytes) = (std::net::UdpSocket::bind("0.0.0.0:1").unwrap(), [0; 8]);
+    let socket = std::net::UdpSocket::bind("0.0.0.0:1").unwrap();
+    let mut bytes = [0; 8];
     while let Ok((len, from)) = socket.recv_from(&mut bytes) {
         if len > 0 {
             let mut new = File::create("new").unwrap();

@@ -94,7 +94,8 @@ unsafe fn open_all() {
 /// Makes so many calls, unless one of them ends the program.
 pub fn fuzz(seed: u64, calls: usize) {
     let map = |len| unsafe { mmap(ptr::null_mut(), len, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0) };
-    let (arena, region) = (map(8 * WORDS + 4096), map(64 << 12) as u64);
+    let arena = map(8 * WORDS + 4096);
+    let region = map(64 << 12) as u64;
     unsafe { mprotect(arena.byte_add(8 * WORDS), 4096, PROT_NONE) };
     let mut fuzzer = Fuzzer { state: seed, arena: arena.cast(), texts: map(4096).cast() };
     for (index, text) in TEXTS.iter().enumerate() {
@@ -106,7 +107,8 @@ pub fn fuzz(seed: u64, calls: usize) {
             unsafe { open_all() };
             (0..WORDS).for_each(|index| unsafe { fuzzer.arena.add(index).write(fuzzer.argument()) });
         }
-        let (number, mut args) = (fuzzer.below(460) as c_long, [(); 6].map(|()| fuzzer.argument()));
+        let number = fuzzer.below(460) as c_long;
+        let mut args = [(); 6].map(|()| fuzzer.argument());
         if ON_ADDRESSES.contains(&number) {
             let len = |fuzzer: &mut Fuzzer| [0, 1, 4096, 20_000, 1 << 63, u64::MAX][fuzzer.below(6) as usize];
             args[..2].copy_from_slice(&[region + (fuzzer.below(32) << 12) + fuzzer.below(8) / 7, len(&mut fuzzer)]);

@@ -113,7 +113,8 @@ fn times_and_modes(root: &Path) {
 
 fn a_lock_is_waited_for(root: &Path) {
     let [first, second] = [(); 2].map(|()| File::create(root.join("lock")).unwrap());
-    let (began, held) = (Instant::now(), Duration::from_millis(20));
+    let began = Instant::now();
+    let held = Duration::from_millis(20);
     first.lock().unwrap();
     thread::spawn(move || {
         thread::sleep(held);

@@ -26,11 +26,14 @@ fn field<'a>(json: &'a str, name: &str) -> &'a str {
 }
 
 pub fn node(mode: &str, lines: &[String]) {
-    let (mut neighbours, mut messages, mut count) = (String::new(), BTreeSet::new(), 0);
+    let mut neighbours = String::new();
+    let mut messages = BTreeSet::new();
+    let mut count = 0;
     let mut lists = BTreeMap::<String, Vec<String>>::new();
     for line in io::stdin().lines().map(Result::unwrap) {
         let [src, dest, body] = ["src", "dest", "body"].map(|name| field(&line, name));
-        let (kind, msg_id) = (field(body, "type").trim_matches('"'), field(body, "msg_id"));
+        let kind = field(body, "type").trim_matches('"');
+        let msg_id = field(body, "msg_id");
         let send = |src: &str, dest: &str, body: &str| println!(r#"{{"src":{src},"dest":{dest},"body":{body}}}"#);
         let reply =
             |fields: &str| send(dest, src, &format!(r#"{{"type":"{kind}_ok","in_reply_to":{msg_id}{fields}}}"#));
@@ -45,8 +48,8 @@ pub fn node(mode: &str, lines: &[String]) {
                 reply("");
             }
             "broadcast" | "gossip" => {
-                let (message, padding) =
-                    (field(body, "message"), " ".repeat(if mode == "large" { 2 << 20 } else { 0 }));
+                let message = field(body, "message");
+                let padding = " ".repeat(if mode == "large" { 2 << 20 } else { 0 });
                 if messages.insert(message.to_owned()) && mode != "alone" {
                     let gossip = format!(r#"{{"type":"gossip","message":{message}}}{padding}"#);
                     neighbours.split_terminator(',').filter(|id| *id != src).for_each(|id| send(dest, id, &gossip));

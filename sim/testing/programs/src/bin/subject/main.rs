@@ -123,7 +123,9 @@ fn chance() {
 /// Prints the wall clock in seconds, and the milliseconds that a sleep of ten seconds takes on each clock.
 fn clocks() {
     let counter = || unsafe { std::arch::x86_64::__rdtscp(&mut 0) };
-    let (wall, monotonic, counted) = (SystemTime::now(), Instant::now(), counter());
+    let wall = SystemTime::now();
+    let monotonic = Instant::now();
+    let counted = counter();
     assert!(Instant::now() < Instant::now());
     thread::sleep(Duration::from_secs(10));
     let seconds = wall.duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs();
@@ -140,7 +142,8 @@ fn memory() {
     drop(std::hint::black_box(small));
     println!("{}", vec![0u8; 100_000].iter().any(|byte| std::hint::black_box(*byte) != 0));
     unsafe {
-        let (private, size) = (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS, 8 << 30);
+        let private = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS;
+        let size = 8 << 30;
         let reserved = libc::mmap(std::ptr::null_mut(), size, libc::PROT_NONE, private | libc::MAP_NORESERVE, -1, 0);
         println!("{}", result(libc::mprotect(reserved, 4096, libc::PROT_READ | libc::PROT_WRITE)));
         reserved.cast::<u8>().write(1);
@@ -155,7 +158,8 @@ fn memory() {
         let beyond_break = libc::sbrk(0).map_addr(|end| end.next_multiple_of(4096));
         println!("{}", result(libc::mprotect(beyond_break.byte_add(512 << 20), 4096, libc::PROT_READ)));
         // A raw call preserves all registers but two.
-        let (mut float, mut integer) = (1.5f64, 77u64);
+        let mut float = 1.5f64;
+        let mut integer = 77u64;
         std::arch::asm!("syscall", inout("rax") libc::SYS_getpid => _, inout("xmm3") float, inout("r9") integer, out("rcx") _, out("r11") _);
         println!("{float} {integer}");
     }
@@ -165,7 +169,8 @@ fn memory() {
 fn pointers() {
     unsafe {
         let guard = libc::mmap(std::ptr::null_mut(), 4096, 0, libc::MAP_PRIVATE | libc::MAP_ANONYMOUS, -1, 0) as usize;
-        let (zeros, mut pipe) = (libc::open(c"/dev/zero".as_ptr(), libc::O_RDONLY), [0; 2]);
+        let zeros = libc::open(c"/dev/zero".as_ptr(), libc::O_RDONLY);
+        let mut pipe = [0; 2];
         libc::pipe(pipe.as_mut_ptr());
         for bad in [8, guard, 0x7654_3210_0000, usize::MAX - 3] {
             let results = [
@@ -198,7 +203,8 @@ fn echo() {
 /// Prints `/etc/banner`. Then answers GET and SET of Redis' protocol from its memory, on loopback. With the variable
 /// `REPLICA` it rejects each write.
 fn cache() {
-    let (listener, values) = (TcpListener::bind("127.0.0.1:6379").unwrap(), Mutex::new(BTreeMap::new()));
+    let listener = TcpListener::bind("127.0.0.1:6379").unwrap();
+    let values = Mutex::new(BTreeMap::new());
     print!("{}", fs::read_to_string("/etc/banner").unwrap_or_default());
     let is_replica = env::var_os("REPLICA").is_some();
     let serve = |mut stream: &TcpStream| {
@@ -247,7 +253,8 @@ fn ask(address: &str) {
 
 /// Answers one datagram on port 53.
 fn datagram() {
-    let (socket, mut bytes) = (UdpSocket::bind("0.0.0.0:53").unwrap(), [0; 100]);
+    let socket = UdpSocket::bind("0.0.0.0:53").unwrap();
+    let mut bytes = [0; 100];
     let (len, from) = socket.recv_from(&mut bytes).unwrap();
     socket.send_to(&bytes[..len].to_ascii_uppercase(), from).unwrap();
 }

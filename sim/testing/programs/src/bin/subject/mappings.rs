@@ -75,7 +75,8 @@ pub fn mappings() {
 fn coherence() {
     let file = create("coherence", 600 * PAGE);
     file.write_all_at(&[1, 2], 0).unwrap();
-    let (map, other) = (Map::of(&file, 600 * PAGE), Map::new(&File::open("coherence").unwrap(), PAGE, PAGE, PROT_READ));
+    let map = Map::of(&file, 600 * PAGE);
+    let other = Map::new(&File::open("coherence").unwrap(), PAGE, PAGE, PROT_READ);
     map.set(PAGE, 3);
     println!("store: {:?}", [map.get(0), other.get(0), byte(&file, PAGE)]);
     map.set(PAGE, 4);
@@ -111,7 +112,8 @@ fn lengths() {
 }
 
 fn rights() {
-    let (file, reader) = (create("rights", 3 * PAGE), File::open("rights").unwrap());
+    let file = create("rights", 3 * PAGE);
+    let reader = File::open("rights").unwrap();
     let read_only = Map::new(&reader, 0, PAGE, PROT_READ);
     println!("reader: {} {}", result(Map::of(&reader, PAGE).0 as i64), read_only.protect(0, BOTH));
     let map = Map::new(&file, 0, 3 * PAGE, PROT_READ);
@@ -141,7 +143,8 @@ fn moves() {
 
 /// A mapping keeps its open file, and that keeps its lock.
 fn lifetime() {
-    let (file, other) = (create("lifetime", 1), File::open("lifetime").unwrap());
+    let file = create("lifetime", 1);
+    let other = File::open("lifetime").unwrap();
     let map = Map::of(&file, 1);
     file.lock().unwrap();
     drop(file);

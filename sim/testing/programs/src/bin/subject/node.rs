@@ -11,7 +11,8 @@ use crate::result;
 /// Waits in four ways for a time of the wall clock that is two seconds ahead, and prints the seconds that each took.
 pub fn deadlines() {
     let wait = |way: usize| unsafe {
-        let (began, mut deadline) = (Instant::now(), mem::zeroed::<libc::timespec>());
+        let began = Instant::now();
+        let mut deadline = mem::zeroed::<libc::timespec>();
         libc::clock_gettime(libc::CLOCK_REALTIME, &mut deadline);
         deadline.tv_sec += 2;
         match way {
@@ -32,7 +33,8 @@ pub fn deadlines() {
 
 /// Polls in one way until another thread has slept for ten seconds.
 pub fn poll(how: &str) {
-    let (began, (sender, receiver)) = (Instant::now(), mpsc::channel());
+    let began = Instant::now();
+    let (sender, receiver) = mpsc::channel();
     let mut ends = [0; 2];
     unsafe { libc::pipe2(ends.as_mut_ptr(), libc::O_NONBLOCK) };
     thread::spawn(move || {
@@ -64,7 +66,8 @@ fn count_in_memory() -> u64 {
 /// Reads a timer on the wall clock two seconds after it has expired.
 pub fn expired() {
     unsafe {
-        let (timer, mut setting) = (libc::timerfd_create(libc::CLOCK_REALTIME, 0), mem::zeroed::<libc::itimerspec>());
+        let timer = libc::timerfd_create(libc::CLOCK_REALTIME, 0);
+        let mut setting = mem::zeroed::<libc::itimerspec>();
         setting.it_value.tv_sec = libc::time(ptr::null_mut()) + 1;
         libc::timerfd_settime(timer, libc::TFD_TIMER_ABSTIME, &setting, ptr::null_mut());
         thread::sleep(Duration::from_secs(3));

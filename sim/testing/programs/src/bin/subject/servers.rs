@@ -13,7 +13,8 @@ pub fn server(flaw: &str) {
         // This is no flaw: the kernel reports a connection only when its client sends something, or after 30 seconds.
         "defers-accept" => unsafe {
             let seconds: *const libc::c_int = &30;
-            let (socket, option) = (listener.as_raw_fd(), libc::TCP_DEFER_ACCEPT);
+            let socket = listener.as_raw_fd();
+            let option = libc::TCP_DEFER_ACCEPT;
             assert_eq!(libc::setsockopt(socket, libc::IPPROTO_TCP, option, seconds.cast(), 4), 0);
         },
         // The C library decides from the kind of standard output whether it buffers this line.

@@ -15,7 +15,8 @@ extern "C" fn count(signal: i32, information: &libc::siginfo_t) {
 
 fn handle(signal: i32, flags: i32) {
     let mut action: libc::sigaction = unsafe { mem::zeroed() };
-    (action.sa_sigaction, action.sa_flags) = (count as *const () as usize, flags | libc::SA_SIGINFO);
+    action.sa_sigaction = count as *const () as usize;
+    action.sa_flags = flags | libc::SA_SIGINFO;
     unsafe { libc::sigaction(signal, &action, ptr::null_mut()) };
 }
 
@@ -62,7 +63,8 @@ fn signals_between_threads() {
 
         // The cancellation must not unwind Rust's frames.
         let pause: extern "C" fn(*mut libc::c_void) -> *mut libc::c_void = mem::transmute(libc::pause as *const ());
-        let (mut paused, mut value) = (0, ptr::null_mut());
+        let mut paused = 0;
+        let mut value = ptr::null_mut();
         libc::pthread_create(&mut paused, ptr::null(), pause, ptr::null_mut());
         thread::sleep(Duration::from_millis(10));
         println!("{} {} {value:?}", libc::pthread_cancel(paused), libc::pthread_join(paused, &mut value));
@@ -73,7 +75,8 @@ pub fn signals() {
     signals_between_threads();
     unsafe {
         for flags in [0, libc::SA_RESTART] {
-            let (mut pipe, mut byte) = ([0; 2], 0u8);
+            let mut pipe = [0; 2];
+            let mut byte = 0u8;
             libc::pipe(pipe.as_mut_ptr());
             handle(libc::SIGUSR1, flags);
             let writer = (flags == libc::SA_RESTART).then_some(pipe[1]);

@@ -21,11 +21,13 @@ fn doomed() -> TcpStream {
 
 /// A call that has transferred something returns that, and leaves the reset for the next call.
 pub fn resets() {
-    let (mut stream, much) = (doomed(), vec![0; 1 << 26]);
+    let mut stream = doomed();
+    let much = vec![0; 1 << 26];
     println!("{:?}", stream.write(&much).map(|len| len < much.len()));
     (0..2).for_each(|_| println!("{:?}", stream.write(b"x").map_err(|error| error.kind())));
 
-    let (mut stream, mut buffer) = (doomed(), [0u8; 8]);
+    let mut stream = doomed();
+    let mut buffer = [0u8; 8];
     stream.write_all(b"x").unwrap();
     // SAFETY: the buffer has this length.
     println!("{}", result(unsafe { libc::recv(stream.as_raw_fd(), buffer.as_mut_ptr().cast(), 8, libc::MSG_WAITALL) }));

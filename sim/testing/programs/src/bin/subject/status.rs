@@ -32,7 +32,8 @@ fn times() {
     for step in steps {
         sleep(Duration::from_millis(1001));
         step().unwrap();
-        let (file, root) = (fs::metadata("f").unwrap(), fs::metadata("/").unwrap());
+        let file = fs::metadata("f").unwrap();
+        let root = fs::metadata("/").unwrap();
         let changed = SystemTime::UNIX_EPOCH + Duration::new(file.ctime() as u64, file.ctime_nsec() as u32);
         let times = [file.created().unwrap(), file.modified().unwrap(), changed, root.modified().unwrap()];
         println!("{:?}", times.map(|time| time.duration_since(start).unwrap().as_secs()));

@@ -24,7 +24,8 @@ fn cpu_time() -> (i64, i64) {
 
 /// What a crate does to set the priority of a thread.
 fn priorities() {
-    let (mut policy, mut param) = (-1, libc::sched_param { sched_priority: -1 });
+    let mut policy = -1;
+    let mut param = libc::sched_param { sched_priority: -1 };
     let got = unsafe { libc::pthread_getschedparam(libc::pthread_self(), &mut policy, &mut param) };
     println!("{got} {policy} {}", param.sched_priority);
     for (policy, sched_priority) in [(libc::SCHED_OTHER, 0), (libc::SCHED_OTHER, 1), (libc::SCHED_FIFO, 0), (77, 0)] {
@@ -36,8 +37,10 @@ fn priorities() {
 
 pub fn threads() {
     priorities();
-    let (sum, barrier, changed, (sender, receiver)) =
-        (Mutex::new(0), Barrier::new(4), Condvar::new(), mpsc::sync_channel(1));
+    let sum = Mutex::new(0);
+    let barrier = Barrier::new(4);
+    let changed = Condvar::new();
+    let (sender, receiver) = mpsc::sync_channel(1);
     thread::scope(|scope| {
         for _ in 0..4 {
             scope.spawn(|| {
@@ -69,7 +72,8 @@ pub fn threads() {
         });
     }
     // Other threads find a loop at each of its places. Otherwise they might never get a lock that it takes.
-    let (toggled, is_done) = (AtomicBool::new(false), AtomicBool::new(false));
+    let toggled = AtomicBool::new(false);
+    let is_done = AtomicBool::new(false);
     thread::scope(|scope| {
         scope.spawn(|| {
             for wanted in [false, true, false] {
@@ -98,7 +102,8 @@ pub fn threads() {
 
 /// Prints 40 unless an update is lost. No system call lies between the read and the write.
 pub fn race() {
-    let (count, barrier) = (Mutex::new(0), Barrier::new(2));
+    let count = Mutex::new(0);
+    let barrier = Barrier::new(2);
     thread::scope(|scope| {
         for _ in 0..2 {
             scope.spawn(|| {

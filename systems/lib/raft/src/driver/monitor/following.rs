@@ -31,7 +31,8 @@ impl LogBefore {
 
     /// Figure 2, AppendEntries, steps 2 to 5.
     pub(crate) fn check(self, core: &Core) {
-        let (log, last) = (core.log(), self.last);
+        let log = core.log();
+        let last = self.last;
         let commit = self.append.map_or(0, |(new, commit)| commit.min(new.index)).max(self.commit);
         if log.last() != last {
             let is_replaced = self.append.is_some() && log.last().term != last.term;

@@ -62,7 +62,8 @@ impl Leading {
     }
 
     fn follow_membership(&mut self, core: &Core) {
-        let (index, now) = (core.log().membership_index(), core.now());
+        let index = core.log().membership_index();
+        let now = core.now();
         if self.membership.replace(index) == Some(index) {
             return;
         }
@@ -103,7 +104,8 @@ impl Leading {
                 self.begins(core, round);
             }
         }
-        let (now, election) = (core.now(), core.election_ticks());
+        let now = core.now();
+        let election = core.election_ticks();
         let has_contact = self.has_quorum(core, |peer| now - peer.heard_at <= 2 * election);
         always!(has_contact || !core.config.check_quorum, "raft.steps-down-without-quorum");
         if !core.is_transferring() {
@@ -140,7 +142,8 @@ impl Leading {
             if matches!(message.body, Body::AppendEntriesReply { .. }) {
                 peer.appended = peer.appended.max(matched);
             }
-            (peer.round, peer.lease_from) = (peer.round.max(round), peer.lease_from.max(sent_at));
+            peer.round = peer.round.max(round);
+            peer.lease_from = peer.lease_from.max(sent_at);
         }
     }
 
@@ -167,7 +170,8 @@ impl Leading {
         }
         if std::mem::replace(&mut self.checked_at, core.now()) < core.now() {
             self.peers.iter().for_each(|peer| peer.check(core));
-            let (log, last) = (core.log(), core.log().last());
+            let log = core.log();
+            let last = core.log().last();
             let is_pending = self.commit < last.index && last.term == self.term && log.durable() == last.index;
             always!(!is_pending || !self.has_quorum(core, |peer| peer.appended == last.index), "raft.commits-in-time");
         }
@@ -195,7 +199,8 @@ impl Leading {
     }
 
     fn commits(&self, core: &Core) {
-        let (log, membership) = (core.log(), core.membership());
+        let log = core.log();
+        let membership = core.membership();
         always!(
             log.term(self.commit) == Some(self.term),
             "raft.commits-own-term",
@@ -235,7 +240,8 @@ impl Leading {
 
 impl Peer {
     fn check(&self, core: &Core) {
-        let (id, silence) = (self.id.0, core.now() - self.sent_at);
+        let id = self.id.0;
+        let silence = core.now() - self.sent_at;
         always!(
             silence < core.config.heartbeat_ticks,
             "raft.heartbeats-in-time",

@@ -70,7 +70,8 @@ impl Monitor {
     /// granting vote to candidate, convert to candidate. The timeout is drawn between one election timeout and two.
     pub(super) fn tick(&mut self, core: &mut Core) {
         let before = (core.term(), discriminant(core.role()));
-        let (sent, deadline) = (core.output.messages.len(), core.next_deadline());
+        let sent = core.output.messages.len();
+        let deadline = core.next_deadline();
         core.tick();
         let is_quiet = before == (core.term(), discriminant(core.role())) && core.output.messages.len() == sent;
         always!(is_quiet || core.now() >= deadline, "raft.acts-at-deadlines");
@@ -84,7 +85,8 @@ impl Monitor {
         if let Some(leading) = self.leading(core) {
             leading.ticked(core, &core.output.messages[sent..]);
         }
-        let (now, election) = (core.now(), core.election_ticks());
+        let now = core.now();
+        let election = core.election_ticks();
         let is_candidate = matches!(core.role(), Role::PreCandidate(_) | Role::Candidate(_));
         if is_candidate && before != (core.term(), discriminant(core.role())) {
             let waited = now - self.timer_reset_at;
@@ -113,7 +115,9 @@ impl Monitor {
 
     /// Passes a message to the core.
     pub(super) fn step(&mut self, core: &mut Core, message: Message) {
-        let (from, term, now) = (message.from, message.term, core.now());
+        let from = message.from;
+        let term = message.term;
+        let now = core.now();
         let vote = (core.term(), core.voted_for());
         let heard =
             matches!(message.body, Body::AppendEntries { .. } | Body::InstallSnapshot { .. }) && term >= core.term();
@@ -130,7 +134,8 @@ impl Monitor {
         if let Some(leading) = self.leading(core) {
             leading.receives(core, &message);
         }
-        let (before, log) = (Before::new(core, &message), LogBefore::new(core, &message));
+        let before = Before::new(core, &message);
+        let log = LogBefore::new(core, &message);
         let was_waiting = core.pipeline.is_waiting();
         core.step(message);
         if !was_waiting && core.pipeline.is_waiting() {
@@ -155,7 +160,9 @@ impl Monitor {
             && core.progress(from).is_some_and(|of| of.next_index < next)
         {
             let again = matches!(state, ReplicationState::Probe { .. });
-            let (follower, refused, theirs) = (from.0, conflict.refused, conflict.term);
+            let follower = from.0;
+            let refused = conflict.refused;
+            let theirs = conflict.term;
             observe!(group: self.group, events::NextIndexDecreased { term, follower, refused, theirs, again });
         }
     }
@@ -188,7 +195,8 @@ impl Monitor {
                 self.acked = Position { term, index };
             }
         }
-        let (acked, last) = (self.acked, core.log().last().index);
+        let acked = self.acked;
+        let last = core.log().last().index;
         always!(
             acked.term < core.term() || acked.index <= last,
             "raft.keeps-acknowledged-entries",

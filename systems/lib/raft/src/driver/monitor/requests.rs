@@ -12,7 +12,8 @@ use crate::{Id, Index, Term};
 /// [`Core::propose`]: a leader refuses a command during a transfer, and exactly if its uncommitted commands would
 /// exceed the limit. The first entry of a term is exempt.
 pub(crate) fn propose(core: &mut Core, command: Bytes) -> Result<(Index, Term), ProposeError> {
-    let (log, limit) = (core.log(), core.config.max_uncommitted_bytes);
+    let log = core.log();
+    let limit = core.config.max_uncommitted_bytes;
     let size = |entry: &Entry| if let Payload::Command(bytes) = &entry.payload { bytes.len() } else { 0 };
     // The size of the whole log usually spares the sum.
     let is_full = log.last().term == core.term() && log.bytes() + command.len() > limit && {
@@ -33,7 +34,8 @@ pub(crate) fn propose(core: &mut Core, command: Bytes) -> Result<(Index, Term), 
 /// [`Core::change_membership`]: an accepted change is the only one, promotes no lagging server, and leads to the
 /// requested membership.
 pub(crate) fn change_membership(core: &mut Core, target: &NewMembers) -> Result<Index, ChangeError> {
-    let (log, old) = (core.log(), core.membership());
+    let log = core.log();
+    let old = core.membership();
     let is_settled = log.membership_index() <= log.commit_index() && log.term(log.commit_index()) == Some(core.term());
     let mut promoted = target.voters.iter().filter(|&&id| !old.voters.has(id) && id != core.id());
     let are_caught_up = promoted

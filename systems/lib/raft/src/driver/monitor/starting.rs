@@ -9,8 +9,10 @@ use crate::messages::{Id, Payload};
 /// [`Core::new`]: the disk holds a state that Raft can be in, and the core has exactly that state. Only the snapshot is
 /// known to be committed.
 pub(crate) fn start(id: Id, config: Config, restored: Restored) -> Core {
-    let (hard_state, base) = (restored.hard_state, restored.snapshot.last);
-    let (mut last, mut membership) = (base, &restored.snapshot.membership);
+    let hard_state = restored.hard_state;
+    let base = restored.snapshot.last;
+    let mut last = base;
+    let mut membership = &restored.snapshot.membership;
     for entry in &restored.entries {
         let follows = entry.index == last.index + 1 && entry.term >= last.term;
         always!(
@@ -20,7 +22,8 @@ pub(crate) fn start(id: Id, config: Config, restored: Restored) -> Core {
             entry.index,
             entry.term
         );
-        (last.index, last.term) = (entry.index, entry.term);
+        last.index = entry.index;
+        last.term = entry.term;
         if let Payload::Membership(later) = &entry.payload {
             membership = later;
         }

@@ -24,7 +24,8 @@ fn heartbeat() -> Message {
 
 #[test]
 fn an_election_between_one_timeout_and_two_is_in_time() {
-    let (mut core, mut monitor) = (server(), Monitor::new(GroupId::new(0)));
+    let mut core = server();
+    let mut monitor = Monitor::new(GroupId::new(0));
     for tick in 0..6 * ELECTION {
         if tick == ELECTION {
             monitor.step(&mut core, heartbeat());
@@ -68,7 +69,8 @@ fn a_missing_heartbeat_is_noticed() {
 #[test]
 #[should_panic(expected = "no-early-election")]
 fn an_election_sooner_after_a_heartbeat_is_too_early() {
-    let (mut core, mut monitor) = (server(), Monitor::new(GroupId::new(0)));
+    let mut core = server();
+    let mut monitor = Monitor::new(GroupId::new(0));
     (1..2 * ELECTION - 1).for_each(|_| monitor.tick(&mut core));
     // The server heard from a leader, and its timer was not reset.
     monitor.timer_reset_at = core.now();
@@ -78,7 +80,8 @@ fn an_election_sooner_after_a_heartbeat_is_too_early() {
 #[test]
 #[should_panic(expected = "election-in-time")]
 fn an_election_after_more_than_two_timeouts_is_too_late() {
-    let (mut core, mut monitor) = (server(), Monitor::new(GroupId::new(0)));
+    let mut core = server();
+    let mut monitor = Monitor::new(GroupId::new(0));
     for _ in 0..3 * ELECTION {
         monitor.tick(&mut core);
         // The timer was reset, and the monitor saw no reason.

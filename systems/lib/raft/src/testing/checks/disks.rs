@@ -53,7 +53,9 @@ impl CommittedOnDisks {
             return true;
         }
         let Some(place) = self.place(node, index).filter(|place| place.term == term) else { return false };
-        let (path, from, to) = (&place.path, place.offset, place.offset + place.len);
+        let path = &place.path;
+        let from = place.offset;
+        let to = place.offset + place.len;
         let durable = fs::durable_bytes(node, path, from, to);
         durable.is_some_and(|bytes| position_in(&bytes) == Some(Position { term, index }))
             || fs::damaged(node, path, from, to)

@@ -170,7 +170,8 @@ impl Invariant for Durability {
                 && event.index <= *index
                 && (event.index, event.term) != (*index, *term)
             {
-                (*index, *term) = (event.index - 1, event.prev_term);
+                *index = event.index - 1;
+                *term = event.prev_term;
             }
         });
         on.fold::<Installed>(|this, moment, event| {

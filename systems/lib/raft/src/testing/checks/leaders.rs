@@ -90,7 +90,8 @@ impl Selector for Leader {
     fn subscribe(on: &mut On<Self>) {
         on.fold::<BecameLeader>(|this, moment, event| {
             if event.term > this.term {
-                (this.leader, this.term) = (Some(moment.node), event.term);
+                this.leader = Some(moment.node);
+                this.term = event.term;
             }
         });
         on.fold::<Crashed>(|this, moment, _| {

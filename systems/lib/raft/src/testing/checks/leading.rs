@@ -88,7 +88,9 @@ mod tests {
     #[test]
     fn no_term_is_probed_twice_in_a_row() {
         let refused = |theirs, again| {
-            let (term, follower, refused) = (5, 1, 9);
+            let term = 5;
+            let follower = 1;
+            let refused = 9;
             at(0, move || observe!(NextIndexDecreased { term, follower, refused, theirs, again }))
         };
         let right = vec![refused(None, true), refused(Some(4), true), refused(Some(2), true), refused(Some(2), false)];

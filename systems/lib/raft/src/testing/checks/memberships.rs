@@ -89,7 +89,8 @@ mod tests {
 
     #[test]
     fn a_joint_membership_overlaps_both_sides() {
-        let (old, new) = (voters(&[1, 2, 3], &[]), voters(&[4, 5, 6], &[]));
+        let old = voters(&[1, 2, 3], &[]);
+        let new = voters(&[4, 5, 6], &[]);
         let joint = voters(&[4, 5, 6], &[1, 2, 3]);
         assert!(!old.overlaps(&new) && old.overlaps(&joint) && joint.overlaps(&new));
         let many = Vec::from_iter(0..40);

@@ -162,6 +162,7 @@ fn add_options(words: &mut Vec<String>) -> Option<&'static str> {
 fn report_of(service: &Service) -> Option<String> {
     let variables = service.environment.iter().filter_map(|(name, value)| Some(format!("{name}={}", value.as_ref()?)));
     let words = Vec::from_iter(service.entrypoint.iter().chain(&service.command).flatten().cloned().chain(variables));
-    let (pattern, line) = (Regex::new(NAMES_REPORT).expect("the pattern is valid"), words.join(" "));
+    let pattern = Regex::new(NAMES_REPORT).expect("the pattern is valid");
+    let line = words.join(" ");
     pattern.captures_iter(&line).map(|found| found[1].to_owned()).find(|path| path != "stdout" && path != "stderr")
 }

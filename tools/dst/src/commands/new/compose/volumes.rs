@@ -20,7 +20,8 @@ const HAS_OUTPUT: &str = "any new file here, even one from dst, can change what 
 
 impl Converter<'_> {
     pub(super) fn files(&mut self) -> Table {
-        let (project, service) = (self.project, self.service);
+        let project = self.project;
+        let service = self.service;
         let absolute = |directory: &str, path: &str| Path::new(directory).join(path).display().to_string();
         let mut files = Table::new();
         for mount in &service.volumes {
@@ -103,7 +104,8 @@ impl Converter<'_> {
 
     /// Whether the source of a mount is mounted more than once, and can be written.
     fn is_shared(&self, mount: &Mount) -> bool {
-        let (mut count, mut is_written) = (0_u64, false);
+        let mut count = 0_u64;
+        let mut is_written = false;
         for service in self.project.services.values() {
             for other in service.volumes.iter().filter(|it| it.source.is_some() && it.source == mount.source) {
                 count += u64::from(service.replicas());

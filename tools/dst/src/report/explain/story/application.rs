@@ -93,7 +93,8 @@ impl<'f> Application<'f> {
     /// The interaction in which the failing test has most likely seen what it complains of. If the clues do not decide,
     /// it is one with a failed call, or one whose request shares words with the name of the test.
     pub(super) fn witness(&self) -> &Interaction {
-        let (strong, test) = (self.clues.strong(), self.facts.failure.signature.to_lowercase());
+        let strong = self.clues.strong();
+        let test = self.facts.failure.signature.to_lowercase();
         let rank = |it: &&Interaction| {
             let texts = self.calls[it.root].texts();
             let weights = [strong.weight(&texts), strong.weight(&texts[..1]), self.clues.weight(&texts)];
@@ -119,7 +120,8 @@ impl<'f> Application<'f> {
         if let Some(disturbed) = self.disturbed() {
             return vec![disturbed];
         }
-        let (strong, records) = (self.clues.strong(), &self.facts.run.records);
+        let strong = self.clues.strong();
+        let records = &self.facts.run.records;
         let witness = self.witness().root;
         let earlier = || self.interactions.iter().filter(|it| it.root < witness).rev();
         let has_fault = |it: &Interaction| records[it.events.clone()].iter().any(is_fault);
@@ -177,7 +179,8 @@ impl<'f> Application<'f> {
     /// The calls that an interaction lacks and that are made later, as by a job that had to wait. They are recognized
     /// by their kind, and by a value of the assertion.
     pub(super) fn delayed_calls(&self, interaction: &Interaction) -> Vec<Group> {
-        let (values, kinds) = (self.clues.values(), Vec::from_iter(self.lacking(interaction).map(|it| self.kind(it))));
+        let values = self.clues.values();
+        let kinds = Vec::from_iter(self.lacking(interaction).map(|it| self.kind(it)));
         let later = self.calls.iter().filter(|call| call.end() >= interaction.events.end);
         let weight = |call: &&Call| values.weight(&call.texts());
         // If the interaction has attempted such a call, its repetition must match the assertion at least as well.
@@ -188,7 +191,8 @@ impl<'f> Application<'f> {
 
     /// The faults, those nearest to an interaction first. Those without a duration, such as resets, come last.
     pub(super) fn faults(&self, interaction: &Interaction) -> Vec<Group> {
-        let (run, mut faults) = (self.facts.run, Vec::from_iter(self.facts.faults()));
+        let run = self.facts.run;
+        let mut faults = Vec::from_iter(self.facts.faults());
         let at_ns = run.records[interaction.events.start].at_ns;
         sort::by_key(&mut faults, |it| (it.from == it.to, it.distance(at_ns)));
         singletons(faults.iter().map(|fault| fault.event))

@@ -59,11 +59,14 @@ pub(super) fn of(records: &[Record]) -> Vec<Call> {
     let mut calls: Vec<Call> = Vec::new();
     let mut listeners = BTreeSet::new();
     // The latest call on each connection, and the end of the data that has been sent in each direction.
-    let (mut latest, mut ends) = (BTreeMap::new(), BTreeMap::new());
+    let mut latest = BTreeMap::new();
+    let mut ends = BTreeMap::new();
     for (event, record) in records.iter().enumerate() {
         let Some(message) = record.message().filter(|it| it.from.node != it.to.node) else { continue };
         let Some(segment) = message.segment.filter(|it| it.len > 0 || it.is_syn()) else { continue };
-        let (from, to, Segment { seq, len, .. }) = (message.from, message.to, segment);
+        let from = message.from;
+        let to = message.to;
+        let Segment { seq, len, .. } = segment;
         let opens = segment.is_syn() && segment.ack == 0;
         listeners.extend(opens.then_some(to));
         // The recording of a long run may lack the handshake.
@@ -74,7 +77,8 @@ pub(super) fn of(records: &[Record]) -> Vec<Call> {
 
         let previous: Option<usize> = latest.get(&connection).copied().filter(|_| !opens);
         if is_new && is_request && previous.is_none_or(|it| calls[it].reply.is_some()) {
-            let (address, request) = ((segment.destination, to.port).into(), Transfer { event, ..Transfer::default() });
+            let address = (segment.destination, to.port).into();
+            let request = Transfer { event, ..Transfer::default() };
             latest.insert(connection, calls.len());
             calls.push(Call { caller: from, callee: to, address, request, reply: None, previous });
         }
@@ -113,7 +117,9 @@ fn printable(bytes: &[u8]) -> String {
     let is_framing = |line: &str| line.len() < text.len() && line.ends_with("\r\n") && FRAMING.is_match(line);
     let content = String::from_iter(text.split_inclusive('\n').filter(|line| !is_framing(line)));
     let is_unprintable = |c: char| c.is_control() || c == char::REPLACEMENT_CHARACTER;
-    let (is_binary, mut follows_one, mut words) = (bytes.contains(&0), false, Vec::new());
+    let is_binary = bytes.contains(&0);
+    let mut follows_one = false;
+    let mut words = Vec::new();
     for piece in content.split_inclusive(is_unprintable) {
         let run = piece.trim_end_matches(is_unprintable);
         if !is_binary || run.len() > 1 || (follows_one && run.contains(char::is_numeric)) {

@@ -82,7 +82,8 @@ fn damage(facts: &Facts<'_>, precision: Precision) -> Vec<String> {
     let mut lines =
         vec![format!("{} {acknowledged},", name(write)), format!("but {}{answered} does not reflect it.", name(by))];
     if let [first, .., last] = damage.writes[..] {
-        let (first, last) = (&facts.history[first], &facts.history[last]);
+        let first = &facts.history[first];
+        let last = &facts.history[last];
         let [from, to] = [first.invoked_ns, last.ended_ns.unwrap_or(last.invoked_ns)].map(|at| precision.time(at));
         lines.push(format!("In all, {} writes from {from} to {to} are {}.", damage.writes.len(), damage.fate()));
     }

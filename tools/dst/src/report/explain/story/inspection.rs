@@ -12,7 +12,8 @@ use crate::report::explain::exchange;
 
 /// A sentence and a command. A native node has only files to show.
 pub(super) fn suggestion(facts: &Facts<'_>, application: Option<&Application<'_>>, story: &[Group]) -> Option<String> {
-    let (run, failure) = (facts.run, facts.failure);
+    let run = facts.run;
+    let failure = facts.failure;
     let suggest = |purpose: &str, at_ns: u64, node: &str, look: Look| {
         Some(format!("To {purpose}:\n  {}", text::look_inside(&run.command("replay"), at_ns, node, look)))
     };

@@ -38,8 +38,10 @@ pub(super) fn of(facts: &Facts<'_>, calls: &[Call]) -> Vec<Interaction> {
         roots[..begun].last().is_none_or(|root| calls[*root].end() < call.request.event)
     };
     let requests_before = |call: &Call| roots.partition_point(|root| calls[*root].request.event < call.end());
-    let (mut repetitions, mut continued) = (BTreeMap::<_, usize>::new(), BTreeSet::new());
-    let (mut earlier, mut later) = (BTreeSet::new(), BTreeSet::new());
+    let mut repetitions = BTreeMap::<_, usize>::new();
+    let mut continued = BTreeSet::new();
+    let mut earlier = BTreeSet::new();
+    let mut later = BTreeSet::new();
     for (call, previous) in calls.iter().filter_map(|call| Some((call, &calls[call.previous?]))) {
         continued.insert(previous.end());
         if previous.request.bytes.is_empty() {

@@ -16,7 +16,8 @@ const MAX_CITED: usize = 4;
 
 /// The operations that the failure is about, the most important first.
 pub(super) fn cited(facts: &Facts<'_>) -> Vec<usize> {
-    let (failure, history) = (facts.failure, facts.history);
+    let failure = facts.failure;
+    let history = facts.history;
     let find = |process, invoked_ns| find(history, Invocation { process, invoked_ns });
     let mut cited = Vec::from_iter(facts.damage.iter().flat_map(|damage| [damage.by, damage.nearest]));
     cited.extend(paused(facts));
@@ -50,7 +51,8 @@ pub(super) fn cited(facts: &Facts<'_>) -> Vec<usize> {
 /// Guesses the operations of a failure that has no details. In order of preference, these are the operations of waiting
 /// clients, those that the failure cites, or the one that is under way on the failing node.
 fn implied(facts: &Facts<'_>) -> Vec<usize> {
-    let (failure, history) = (facts.failure, facts.history);
+    let failure = facts.failure;
+    let history = facts.history;
     let latest =
         |test: &dyn Fn(&Line) -> bool| Vec::from_iter((0..history.len()).rev().filter(|&op| test(&history[op])));
     let is_open = |line: &Line| line.invoked_ns <= failure.at_ns && line.ended_ns.is_none_or(|at| at >= failure.at_ns);
@@ -78,7 +80,8 @@ fn implied(facts: &Facts<'_>) -> Vec<usize> {
 /// operation that misses it. The client may have acted on what it had read before the pause, or under a lock that had
 /// expired.
 pub(super) fn paused(facts: &Facts<'_>) -> Option<usize> {
-    let (damage, history) = (facts.damage.as_ref()?, facts.history);
+    let damage = facts.damage.as_ref()?;
+    let history = facts.history;
     let between = history[damage.nearest].invoked_ns..=history[damage.by].ended_ns?;
     let mut pauses = facts.spans.iter().rev().filter(|it| it.kind == SpanKind::Paused && between.contains(&it.to));
     pauses.find_map(|pause| {
@@ -119,7 +122,8 @@ pub(super) fn ends(facts: &Facts<'_>, op: usize) -> Vec<usize> {
 /// The requests and replies of an operation, the latest first. A test has none, because it only sends messages to
 /// itself.
 fn exchange(facts: &Facts<'_>, op: usize) -> Vec<Group> {
-    let (run, line) = (facts.run, &facts.history[op]);
+    let run = facts.run;
+    let line = &facts.history[op];
     if facts.is_of_test() {
         return Vec::new();
     }

@@ -90,7 +90,9 @@ impl Selection<'_, '_> {
             }
             return;
         }
-        let (facts, witness, suspects) = (self.facts, application.witness(), application.suspects());
+        let facts = self.facts;
+        let witness = application.witness();
+        let suspects = application.suspects();
         self.add(8, application.events(witness));
         // Without a clue, the witness is the request that a fault has hit, and the next one may show the damage.
         if application.has_no_clue() {

@@ -134,7 +134,8 @@ fn request_or_reply(facts: &Facts<'_>, event: usize) -> Option<String> {
 /// The sending, the arrival or the loss of a message.
 fn delivery(facts: &Facts<'_>, event: usize, message: &Message) -> String {
     let record = &facts.run.records[event];
-    let (from, to) = (facts.name(message.from), facts.name(message.to));
+    let from = facts.name(message.from);
+    let to = facts.name(message.to);
     let what = match exchange::excerpt(message) {
         Some(_) => format!("data `{}`", labels::of_segment(message)),
         None => clipped(&with_short_hashes(&content(facts, record))),
@@ -165,7 +166,8 @@ fn circumstances(facts: &Facts<'_>, arrival: &Record, fate: &Fate) -> String {
 
 /// ` (likewise server-1, server-2)`, or ` (12 more from 1.200s to 1.800s)`
 fn repetitions(facts: &Facts<'_>, group: &Group, precision: Precision) -> String {
-    let (event, similar) = (&group[0], &group[1..]);
+    let event = &group[0];
+    let similar = &group[1..];
     let mut others = BTreeSet::from_iter(similar.iter().flat_map(|event| facts.nodes(*event)));
     others.retain(|node| !facts.nodes(*event).contains(node));
     let time = |event: Option<&usize>| event.map(|event| precision.time(facts.run.records[*event].at_ns));

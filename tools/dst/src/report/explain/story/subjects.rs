@@ -27,7 +27,8 @@ impl<'a> Subjects<'a> {
     /// message that the failing node received. All strings of that event or message become subjects, even those that
     /// are not quoted.
     pub(super) fn of(facts: &Facts<'a>) -> Subjects<'a> {
-        let (records, explanation) = (&facts.run.records, &facts.failure.explanation);
+        let records = &facts.run.records;
+        let explanation = &facts.failure.explanation;
         let keys = facts.cited.iter().filter_map(|&op| facts.history[op].key.as_ref()?.as_str());
         let mut subjects = Subjects { strings: keys.collect(), ..Subjects::default() };
         subjects.strings.extend(facts.failure.mentions.keys.iter().map(String::as_str));

@@ -25,7 +25,8 @@ const MAX_FRAMES: usize = 8;
 /// as a test, those of the clients count. If a run with many preemptions also has faults, none is selected, because the
 /// faults are the likelier cause.
 pub(super) fn preemptions(facts: &Facts<'_>) -> Vec<Group> {
-    let (run, clients) = (facts.run, &facts.clients);
+    let run = facts.run;
+    let clients = &facts.clients;
     let has_servers = run.nodes.len() > clients.len();
     let are_few = (1..=FEW).contains(&run.report.programs.preemptions.len());
     // A Go test goes on after its first failure, but nothing that follows can have caused that.

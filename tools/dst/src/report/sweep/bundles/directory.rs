@@ -189,7 +189,8 @@ mod tests {
         let place = out.path().join("bug");
         std::thread::scope(|scope| {
             for writer in 0..4 {
-                let (out, place) = (out.path(), &place);
+                let out = out.path();
+                let place = &place;
                 scope.spawn(move || {
                     for _ in 0..100 {
                         let new = beside(out).unwrap();

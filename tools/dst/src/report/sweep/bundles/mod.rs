@@ -344,7 +344,8 @@ mod tests {
 
     fn failure(signature: &str, seed: u64) -> Failure {
         let replay = "cargo dst replay x.toml 3".to_owned();
-        let (signature, explanation) = (signature.to_owned(), "stderr:\nlast words".to_owned());
+        let signature = signature.to_owned();
+        let explanation = "stderr:\nlast words".to_owned();
         Failure {
             node: None,
             kind: crate::exec::worker::death::HANG,

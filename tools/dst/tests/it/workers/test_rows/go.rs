@@ -97,7 +97,8 @@ const ODDITIES: &[Oddity] = &[
 
 /// `test_go` calls this, since the step of CI that has Go selects the tests of that module.
 pub(in crate::workers) fn check_all() {
-    let (module, rows) = (tempfile::tempdir().unwrap(), rows(DEFECTS, ODDITIES));
+    let module = tempfile::tempdir().unwrap();
+    let rows = rows(DEFECTS, ODDITIES);
     write(module.path(), "go.mod", "module example.com/rows\n\ngo 1.18\n");
     for (name, _, code) in &rows {
         let lines: Vec<&str> = code.lines().collect();

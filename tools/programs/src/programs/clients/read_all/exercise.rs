@@ -66,7 +66,8 @@ impl<'a> Examination<'a> {
     /// For the first operation of its kind through a server, a client of the next server. A server that has split off
     /// from the others gives itself away only if they are asked too.
     fn rival(&mut self, function: Function) -> Option<Invoker<'a>> {
-        let (own, servers) = (self.client.driver.session.entry()?.id, server::surviving(self.client.params));
+        let own = self.client.driver.session.entry()?.id;
+        let servers = server::surviving(self.client.params);
         let next = servers.iter().find(|server| server.id > own).or(servers.first())?;
         let mut rival = self.mark_examined(function).then(|| Invoker::new(self.client.params))?;
         rival.driver.session.choose(next);

@@ -86,7 +86,8 @@ struct Examination<'a> {
 
 impl Examination<'_> {
     async fn run(mut self, is_brief: bool) {
-        let (log, params) = (self.client.log.clone(), self.client.params);
+        let log = self.client.log.clone();
+        let params = self.client.params;
         // If several clients run this workload, the last one to finish its reads goes on alone. Before the heal,
         // nothing more than the reads is promised.
         let is_healed = quiet_time_left().is_some();
@@ -195,7 +196,8 @@ async fn compare_replicas(params: &Rc<Params>) {
     if params.replicas().count() < 2 {
         return;
     }
-    let (mut rounds, backoff) = (Vec::new(), Backoff::begin());
+    let mut rounds = Vec::new();
+    let backoff = Backoff::begin();
     let until_agreement = async {
         loop {
             let round = dump_all(params, server::is_lost).await;

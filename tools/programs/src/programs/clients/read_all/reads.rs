@@ -93,7 +93,8 @@ impl<'a> Examination<'a> {
     /// Reads a sample of the keys from each server, so that the checker of the history can compare the replicas.
     /// Returns the servers that have answered.
     async fn read_from_each_server(&mut self, keys: &[String]) -> Vec<&'a Node> {
-        let (params, mut answering) = (self.client.params, Vec::new());
+        let params = self.client.params;
+        let mut answering = Vec::new();
         let servers = server::surviving(params);
         // A read of a lock or of a queue changes it.
         if servers.len() < 2 || matches!(self.client.model, Model::Lock | Model::Queue) {

@@ -45,7 +45,8 @@ impl<'a> Examination<'a> {
         within_quiet(self.do_duties(&is_wanted)).await;
         let mut done = successes_since(began);
         for key in keys {
-            let (began, backoff) = (record::now(), Backoff::begin());
+            let began = record::now();
+            let backoff = Backoff::begin();
             while !done.contains(&(key.to_owned(), function)) && unhurried(self.exercise(function, key)).await.is_err()
             {
                 backoff.wait().await;
@@ -87,7 +88,8 @@ impl<'a> Examination<'a> {
     pub(super) async fn repeat_custom(&mut self) {
         let params = self.client.params;
         for name in &params.roles[CLIENT].custom {
-            let (mut has_succeeded, backoff) = (false, Backoff::begin());
+            let mut has_succeeded = false;
+            let backoff = Backoff::begin();
             for server in server::surviving(params) {
                 self.client.driver.session.return_to(server);
                 has_succeeded |= unhurried(self.client.custom(name, None)).await.is_ok();

@@ -62,7 +62,8 @@ pub(super) async fn execute(params: &Rc<Params>, args: &[String], limit: Option<
     // The runner reports the panics and crashes of its tests itself.
     let mut child = marks.install_plugin(params.program()).args(args).allow_crashes().spawn();
     let last_lines = Rc::new(RefCell::new(VecDeque::new()));
-    let (lines, shared) = (last_lines.clone(), params.clone());
+    let lines = last_lines.clone();
+    let shared = params.clone();
     child.close_stdin();
     child.watch(move |line, _| {
         shared.observe(line);

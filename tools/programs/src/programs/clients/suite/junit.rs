@@ -25,7 +25,8 @@ pub(super) struct Test {
 pub(super) fn parse(report: &str) -> Result<Vec<Test>, Box<dyn Error>> {
     let mut reader = Reader::from_str(report);
     reader.config_mut().expand_empty_elements = true;
-    let (mut tests, mut depth) = (Vec::<Test>::new(), 0_usize);
+    let mut tests = Vec::<Test>::new();
+    let mut depth = 0_usize;
     loop {
         match reader.read_event()? {
             Event::Start(element) if element.name().as_ref() == b"testcase" => {
@@ -55,13 +56,16 @@ pub(super) fn parse(report: &str) -> Result<Vec<Test>, Box<dyn Error>> {
 
 /// Reads the rest of a `testcase`. Returns `None` if the test was skipped.
 fn read_test(reader: &mut Reader<&[u8]>, testcase: &BytesStart<'_>) -> Result<Option<Test>, Box<dyn Error>> {
-    let (class, name) = (attribute(testcase, "classname")?, attribute(testcase, "name")?);
+    let class = attribute(testcase, "classname")?;
+    let name = attribute(testcase, "name")?;
     if name.is_empty() {
         return Err("it has a test without a name, which is what pytest leaves when it is interrupted".into());
     }
     let name = if class.is_empty() || class == name { name } else { format!("{class}.{name}") };
 
-    let (mut failure, mut is_skipped, mut may_fail) = (None, false, false);
+    let mut failure = None;
+    let mut is_skipped = false;
+    let mut may_fail = false;
     loop {
         match reader.read_event()? {
             Event::Start(result) if is_failure(&result) => failure = failure.or(Some(message(reader, &result)?)),
@@ -85,7 +89,8 @@ fn is_failure(element: &BytesStart<'_>) -> bool {
 
 /// Reads the rest of a `failure` or an `error`, and returns the assertion that it reports.
 fn message(reader: &mut Reader<&[u8]>, failure: &BytesStart<'_>) -> Result<String, Box<dyn Error>> {
-    let (summary, body) = (attribute(failure, "message")?, reader.read_text(failure.name())?.decode()?);
+    let summary = attribute(failure, "message")?;
+    let body = reader.read_text(failure.name())?.decode()?;
     // Jest has no summary, and that of gotestsum is always the same.
     let text = if summary.is_empty() || summary == "Failed" {
         let cdata = body.trim().strip_prefix("<![CDATA[").and_then(|rest| rest.strip_suffix("]]>"));

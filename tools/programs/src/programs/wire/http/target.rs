@@ -26,8 +26,10 @@ impl Target {
     /// is `None` if the reference is invalid, or has a scheme other than `http`.
     pub(super) fn resolve(&self, host: &str, reference: &str) -> Option<Target> {
         let without_fragment = |text: &str| escape(text.split('#').next().unwrap_or_default());
-        let (base, reference) = (format!("http://{host}{}", without_fragment(&self.path)), without_fragment(reference));
-        let (base, reference) = (UriAbsoluteStr::new(&base).ok()?, UriReferenceStr::new(&reference).ok()?);
+        let base = format!("http://{host}{}", without_fragment(&self.path));
+        let reference = without_fragment(reference);
+        let base = UriAbsoluteStr::new(&base).ok()?;
+        let reference = UriReferenceStr::new(&reference).ok()?;
         let resolved = reference.resolve_against(base).to_string();
         let uri = UriStr::new(&resolved).ok().filter(|uri| uri.scheme_str().eq_ignore_ascii_case("http"))?;
         let authority = uri.authority_components()?;

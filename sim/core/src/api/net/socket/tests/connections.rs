@@ -40,7 +40,8 @@ fn connect_is_in_progress_first_and_has_its_outcome_when_it_is_called_again() {
 #[test]
 fn a_restarted_client_that_reuses_its_port_connects_and_resets_its_old_connection() {
     rig(|rig| {
-        let (listener, old) = (rig.listener(1), rig.connecting());
+        let listener = rig.listener(1);
+        let old = rig.connecting();
         rig.settle();
         let (accepted, address) = listener.accept().unwrap();
         rig.sim.crash(A);
@@ -69,7 +70,8 @@ fn a_full_accept_queue_drops_a_syn_and_takes_a_repeated_one() {
 #[test]
 fn clients_that_come_at_once_are_connected_to_nobody() {
     rig(|rig| {
-        let (listener, clients) = (rig.listener(2), [(); 6].map(|()| rig.connecting()));
+        let listener = rig.listener(2);
+        let clients = [(); 6].map(|()| rig.connecting());
         rig.settle();
         assert_eq!(clients.each_ref().map(Socket::write), [1; 6]);
         rig.pass(135.0);
@@ -82,7 +84,8 @@ fn clients_that_come_at_once_are_connected_to_nobody() {
 fn a_connection_lives_before_it_is_accepted() {
     rig(|rig| {
         let listener = rig.listener(9).with(&[(Setting::NoDelay, 1), (Setting::KeepIdle, 77)]);
-        let (reset, forgotten) = (rig.connecting().with(&[(Setting::Linger, 0)]), rig.connecting());
+        let reset = rig.connecting().with(&[(Setting::Linger, 0)]);
+        let forgotten = rig.connecting();
         rig.settle();
         assert_eq!(reset.write(), 1);
         drop(reset);
@@ -117,13 +120,15 @@ fn a_byte_that_is_not_read_makes_a_close_lose_what_is_unsent() {
 #[test]
 fn buffers_hold_what_linux_holds() {
     rig(|rig| {
-        let ((socket, _peer), _cut) = (rig.pair(), rig.cut());
+        let (socket, _peer) = rig.pair();
+        let _cut = rig.cut();
         assert_eq!(rig.fill(&socket) / 1000, 46);
     });
     rig(|rig| {
         let (socket, peer) = rig.pair();
         assert_eq!(rig.fill(&socket) / 1000, 497);
-        let (edges, mut read) = (edges_of(&socket), 0);
+        let edges = edges_of(&socket);
+        let mut read = 0;
         while edges.0.get() == 0 {
             read += peer.recv(1000, false, &mut Vec::new()).unwrap().len;
             rig.settle();
@@ -135,7 +140,8 @@ fn buffers_hold_what_linux_holds() {
 #[test]
 fn a_buffer_that_shrinks_during_the_handshake_keeps_the_window_of_the_syn() {
     rig(|rig| {
-        let (listener, socket) = (rig.listener(1), rig.connecting().with(&[(Setting::ReceiveBuffer, 1)]));
+        let listener = rig.listener(1);
+        let socket = rig.connecting().with(&[(Setting::ReceiveBuffer, 1)]);
         rig.settle();
         let (peer, _) = listener.accept().unwrap();
         let written = rig.fill(&peer);
@@ -185,7 +191,9 @@ fn connects_to_a_closed_ephemeral_port_end_in_a_connection_to_oneself() {
 
 #[test]
 fn a_killed_process_closes_and_refuses_while_a_machine_without_power_is_silent() {
-    let (kill, crash, pause) = (Fault::Kill(vec![B]), Fault::Crash(vec![B]), Fault::Pause(vec![B]));
+    let kill = Fault::Kill(vec![B]);
+    let crash = Fault::Crash(vec![B]);
+    let pause = Fault::Pause(vec![B]);
     // The faults, whether the peer has unread data, what is read then, and the outcome of a new connect.
     let cases = [
         (vec![kill.clone()], false, (1, 0), Err(Errno(ECONNREFUSED))),
@@ -196,11 +204,13 @@ fn a_killed_process_closes_and_refuses_while_a_machine_without_power_is_silent()
     ];
     for (faults, has_unread, read, connected) in cases {
         rig(|rig| {
-            let ((socket, peer), _listener) = (rig.pair(), rig.listener(1));
+            let (socket, peer) = rig.pair();
+            let _listener = rig.listener(1);
             assert!(!has_unread || socket.write() == 1);
             rig.settle();
             // The first transmission of the peer's last byte is lost, and so is a reset: a probe makes up for that.
-            let (socket, cut) = (socket.with(&[(Setting::KeepIdle, 1), (Setting::KeepAlive, 1)]), rig.cut());
+            let socket = socket.with(&[(Setting::KeepIdle, 1), (Setting::KeepAlive, 1)]);
+            let cut = rig.cut();
             peer.write();
             let _faults: Vec<_> = faults.iter().map(|fault| rig.sim.inject(fault.clone())).collect();
             drop(cut);

@@ -82,7 +82,8 @@ impl Rig<'_> {
 
     /// The ends of a connection on `A` and on `B`.
     fn pair(&self) -> (Socket, Socket) {
-        let (listener, client) = (self.listener(1), self.connecting());
+        let listener = self.listener(1);
+        let client = self.connecting();
         self.settle();
         (client, listener.accept().unwrap().0)
     }

@@ -151,7 +151,8 @@ fn a_peek_leaves_the_data() {
 #[test]
 fn options_are_checked_and_kept() {
     rig(|rig| {
-        let (tcp, udp) = (rig.listener(1), rig.socket(A, Protocol::Udp));
+        let tcp = rig.listener(1);
+        let udp = rig.socket(A, Protocol::Udp);
         let set = |socket: &Socket, setting: Setting, value| socket.set(setting, value).and(socket.get(setting));
         assert_eq!(set(&tcp, Setting::KeepAlive, 7), Ok(1));
         assert_eq!(set(&tcp, Setting::KeepCount, 0), Err(Errno(libc::EINVAL)));

@@ -9,7 +9,8 @@ use Setting::{KeepAlive, KeepCount, KeepIdle, KeepInterval, NoDelay, UserTimeout
 #[test]
 fn a_syn_into_silence_is_repeated_for_two_minutes() {
     rig(|rig| {
-        let (_cut, socket) = (rig.cut(), rig.connecting());
+        let _cut = rig.cut();
+        let socket = rig.connecting();
         assert_near(&[rig.time_to(&socket, ERR, 200.0).unwrap()], &[134.0]);
         assert_near(&rig.sent("SYN", 0.0), &[0.0, 1.0, 2.0, 3.0, 4.0, 5.0, 7.0, 11.0, 19.0, 35.0, 68.0]);
         assert_eq!(socket.connect(at(B, 80)), Err(Errno(ETIMEDOUT)));
@@ -19,7 +20,9 @@ fn a_syn_into_silence_is_repeated_for_two_minutes() {
 #[test]
 fn data_is_retransmitted_for_a_quarter_of_an_hour() {
     rig(|rig| {
-        let ((socket, _peer), _cut, began) = (rig.pair(), rig.cut(), rig.now());
+        let (socket, _peer) = rig.pair();
+        let _cut = rig.cut();
+        let began = rig.now();
         socket.write();
         assert_near(&[rig.time_to(&socket, ERR, 2000.0).unwrap()], &[940.0]);
         let doubling = [0.0, 0.2, 0.4, 0.8, 1.7, 3.3, 6.7, 13.0, 27.0, 55.0, 108.0, 215.0];
@@ -34,7 +37,8 @@ fn after_a_heal_data_waits_for_the_next_retransmission() {
         [(1.4, 0.4), (5.7, 1.3), (10.0, 3.3), (30.0, 23.0), (60.0, 49.0), (120.0, 99.0), (300.0, 40.0)]
     {
         rig(|rig| {
-            let ((socket, peer), cut) = (rig.pair(), rig.cut());
+            let (socket, peer) = rig.pair();
+            let cut = rig.cut();
             socket.write();
             rig.pass(length);
             drop(cut);
@@ -66,7 +70,9 @@ fn keep_alive_and_the_user_timeout_end_a_connection_when_linux_does() {
     for (settings, writes, end, probes) in cases {
         rig(|rig| {
             let (socket, _peer) = rig.pair();
-            let (socket, _cut, began) = (socket.with(&settings), rig.cut(), rig.now());
+            let socket = socket.with(&settings);
+            let _cut = rig.cut();
+            let began = rig.now();
             assert!(!writes || socket.write() == 1);
             assert_near(rig.time_to(&socket, ERR, 2000.0).as_slice(), end.as_slice());
             assert_eq!((rig.sent("ACK", began).len(), socket.error()), (probes, end.map_or(0, |_| ETIMEDOUT)));
@@ -82,7 +88,8 @@ fn keep_alive_and_the_user_timeout_end_a_connection_when_linux_does() {
 #[test]
 fn the_user_timeout_bounds_a_connect_and_the_wait_for_a_live_peer_that_does_not_read() {
     rig(|rig| {
-        let (_cut, socket) = (rig.cut(), rig.tcp(A).with(&[(UserTimeout, 30_000)]));
+        let _cut = rig.cut();
+        let socket = rig.tcp(A).with(&[(UserTimeout, 30_000)]);
         assert_eq!(socket.connect(at(B, 80)), Err(Errno(EINPROGRESS)));
         assert_near(&[rig.time_to(&socket, ERR, 200.0).unwrap()], &[30.0]);
     });
@@ -129,7 +136,9 @@ fn a_restarted_machine_is_noticed_only_by_who_sends_to_it() {
 fn a_closed_socket_retries_its_data_for_a_minute() {
     for (length, outcome) in [(30.0, (1, 0)), (150.0, (0, -EAGAIN))] {
         rig(|rig| {
-            let ((socket, peer), cut, began) = (rig.pair(), rig.cut(), rig.now());
+            let (socket, peer) = rig.pair();
+            let cut = rig.cut();
+            let began = rig.now();
             socket.write();
             drop(socket);
             rig.pass(length);
@@ -148,7 +157,8 @@ fn write_write_read_waits_for_a_delayed_acknowledgement_from_the_second_round_on
             let (socket, peer) = rig.pair();
             let socket = socket.with(&[(NoDelay, no_delay)]);
             let round = || {
-                let (began, mut missing) = (rig.now(), socket.write() + socket.write());
+                let began = rig.now();
+                let mut missing = socket.write() + socket.write();
                 while missing > 0 {
                     rig.time_to(&peer, IN, 1.0).unwrap();
                     missing -= peer.read();

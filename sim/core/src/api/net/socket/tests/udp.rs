@@ -24,7 +24,8 @@ fn a_native_socket_talks_to_that_of_a_program_and_they_share_the_ports() {
                 socket.send_to(datagram.payload, datagram.from);
             }
         });
-        let (socket, mut bytes) = (rig.socket(A, Protocol::Udp), Vec::new());
+        let socket = rig.socket(A, Protocol::Udp);
+        let mut bytes = Vec::new();
         assert_eq!((socket.write(), socket.send(b"hello", Some(at(B, 7)))), (-EDESTADDRREQ, Ok(5)));
         rig.settle();
         assert_eq!((socket.events(), socket.readable_bytes()), (IN | OUT, 5));
@@ -44,7 +45,8 @@ fn a_native_socket_talks_to_that_of_a_program_and_they_share_the_ports() {
 
 #[test]
 fn only_a_connected_socket_learns_that_a_port_is_closed_and_only_from_a_machine_that_is_on() {
-    let (kill, crash) = (Fault::Kill(vec![B]), Fault::Crash(vec![B]));
+    let kill = Fault::Kill(vec![B]);
+    let crash = Fault::Crash(vec![B]);
     for (connects, fault, error) in [
         (true, None, ECONNREFUSED),
         (true, Some(kill), ECONNREFUSED),
@@ -52,7 +54,8 @@ fn only_a_connected_socket_learns_that_a_port_is_closed_and_only_from_a_machine_
         (false, None, EAGAIN),
     ] {
         rig(|rig| {
-            let (socket, _fault) = (rig.socket(A, Protocol::Udp), fault.map(|fault| rig.sim.inject(fault)));
+            let socket = rig.socket(A, Protocol::Udp);
+            let _fault = fault.map(|fault| rig.sim.inject(fault));
             assert!(!connects || socket.connect(at(B, 7)).is_ok());
             socket.send(b"x", Some(at(B, 7))).unwrap();
             rig.settle();
@@ -65,8 +68,10 @@ fn only_a_connected_socket_learns_that_a_port_is_closed_and_only_from_a_machine_
 fn a_socket_takes_only_what_is_for_its_address_and_from_its_peer() {
     rig(|rig| {
         let localhost = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), 7);
-        let (local, connected) = (bound(rig, B, localhost), bound(rig, B, at(B, 8)));
-        let (near, far) = (rig.socket(B, Protocol::Udp), bound(rig, A, at(A, 1)));
+        let local = bound(rig, B, localhost);
+        let connected = bound(rig, B, at(B, 8));
+        let near = rig.socket(B, Protocol::Udp);
+        let far = bound(rig, A, at(A, 1));
         connected.connect(at(A, 1)).unwrap();
         for (from, to) in [(&far, at(B, 7)), (&near, localhost), (&far, at(B, 8)), (&near, at(B, 8))] {
             from.send(b"x", Some(to)).unwrap();
@@ -83,7 +88,8 @@ fn a_socket_takes_only_what_is_for_its_address_and_from_its_peer() {
 #[test]
 fn datagrams_and_the_receive_buffer_have_limits() {
     rig(|rig| {
-        let (socket, peer) = (rig.socket(A, Protocol::Udp), bound(rig, B, at(B, 7)));
+        let socket = rig.socket(A, Protocol::Udp);
+        let peer = bound(rig, B, at(B, 7));
         socket.connect(at(B, 7)).unwrap();
         assert_eq!([65_508, 65_507].map(|len| socket.send(&vec![0; len], None)), [Err(Errno(EMSGSIZE)), Ok(65_507)]);
         assert_eq!(rig.drain(&peer), (65_507, -EAGAIN));
