@@ -2,6 +2,14 @@
 
 Seedbed checks the messages of the stream `log`. The `Guarantee` objects are the further promises, which this client
 checks. The arguments are the names of the servers, and the retention policy of the stream `jobs`.
+
+Each stream serves its own operations:
+
+    log        `add` and `read` of the model, and `duplicate`
+    jobs       `consume`, through the durable consumer `workers`
+    KV_store   `update`, through the key-value store
+    notes      `remove`, which deletes and purges messages
+    scratch    `command`, which sends random requests
 """
 
 import asyncio
@@ -13,7 +21,7 @@ import os
 import sys
 import threading
 import time
-from collections import defaultdict
+from collections import defaultdict, namedtuple
 
 import seedbed
 from seedbed import Fail, Guarantee, Reply
@@ -23,6 +31,7 @@ js_errors = nats.js.errors
 
 SERVERS = sys.argv[1].split(",")
 RETENTION = sys.argv[2]
+LIMITS_CHANGE = os.environ.get("LIMITS_CHANGE") != "false"
 LOGIN = {"user": os.environ.get("NATS_USER") or None, "password": os.environ.get("NATS_PASSWORD") or None}
 
 STREAMS = Guarantee("no stream is lost with its messages")
@@ -36,6 +45,10 @@ REMOVALS = Guarantee("deletions and purges remove their messages for good, and n
 
 REPLICAS = min(3, len(SERVERS))
 STREAM_NOT_FOUND = 10059
+MONITORING_PORT = 8222
+
+# This many characters at the beginning of a value identify it, and serve as the id of its message.
+ID_LENGTH = 8
 
 # A window of deduplication that outlasts each run and each step of a clock, in seconds.
 FOREVER = 100_000
@@ -43,13 +56,24 @@ FOREVER = 100_000
 # How long a server that recovers may deny that a stream exists, in seconds.
 RECOVERY = 5
 
-# All sessions share these. Only the thread of the event loop uses them.
+# A call of the driver, with its positional and its keyword arguments.
+Call = namedtuple("Call", ["method", "arguments", "options"])
+
+# All sessions share the following state. It needs no lock, since only the thread of the event loop uses it.
+
+# When each stream was first reported missing after the heal.
 missing_since: dict[str, float] = {}
-sequences: dict[str, int] = {}  # The acknowledged messages of `log`, by their ids.
-open_jobs: dict[bytes, int] = {}  # The stored jobs that no session has begun to acknowledge.
-done_jobs: dict[bytes, float] = {}  # When the acknowledgement of a job was confirmed.
-updates: dict[str, list[range]] = defaultdict(list)  # From the expected revision of each update to its own.
-notes: dict[str, int] = {}  # The acknowledged messages of `notes`, by their subjects.
+# The sequence number of each acknowledged message of `log`, by its id.
+sequences: dict[str, int] = {}
+# The sequence number of each job that no session has begun to acknowledge, or 0 until its publication is confirmed.
+open_jobs: dict[bytes, int] = {}
+# When the server confirmed the acknowledgement of each job.
+done_jobs: dict[bytes, float] = {}
+# The successful updates of each key, as ranges from the expected revision to the new one.
+updates: dict[str, list[range]] = defaultdict(list)
+# The sequence number of each acknowledged message of `notes`, by its subject.
+notes: dict[str, int] = {}
+# The sequence numbers of the notes whose removal has been requested, and of those whose removal has been confirmed.
 may_be_removed: list[range] = []
 removed: list[range] = []
 
@@ -58,7 +82,7 @@ threading.Thread(target=loop.run_forever, daemon=True).start()
 
 
 def blocking(method):
-    """Lets the thread of a session call a coroutine."""
+    """Turns a coroutine into a method that runs it on the event loop and waits. `close` can cancel the wait."""
 
     @functools.wraps(method)
     def call(self, *arguments):
@@ -69,7 +93,25 @@ def blocking(method):
 
 
 async def ignore(error):
-    """The driver would log each failed attempt to connect."""
+    """Replaces the driver's error callback, which would log each failed attempt to connect."""
+
+
+def is_in_any(sequence, spans):
+    return any(sequence in span for span in spans)
+
+
+def summarize_stream(name, stream):
+    """The entries of a dump for a stream and its durable consumers, from the report of the monitoring port."""
+    fields = ["messages", "bytes", "last_seq"]
+    # Releases differ in the first number of an empty stream.
+    if stream["state"]["messages"]:
+        fields.append("first_seq")
+    summary = {name: {field: stream["state"][field] for field in fields}}
+
+    for consumer in stream.get("consumer_detail", []):
+        if "durable_name" in consumer["config"]:
+            summary[f"{name}, consumer {consumer['name']}"] = consumer["config"].get("filter_subject")
+    return summary
 
 
 class JetStream(seedbed.Client):
@@ -91,18 +133,21 @@ class JetStream(seedbed.Client):
 
     async def api(self, subject, **request):
         """Sends a request for which the driver has no method."""
-        reply = json.loads((await self.connection.request(f"$JS.API.{subject}", json.dumps(request).encode(), 5)).data)
+        message = await self.connection.request(f"$JS.API.{subject}", json.dumps(request).encode(), timeout=5)
+        reply = json.loads(message.data)
         if "error" in reply:
             raise js_errors.APIError.from_error(reply["error"])
         return reply
 
     async def info(self, stream, **options):
+        """Returns the information about a stream, and checks that the stream does not stay missing after the heal."""
         try:
             info = await self.js.stream_info(stream, **options)
         except js_errors.NotFoundError as error:
             if self.is_final and error.err_code == STREAM_NOT_FOUND:
                 since = missing_since.setdefault(stream, time.monotonic())
-                STREAMS.check(time.monotonic() < since + RECOVERY, stream=stream)
+                if time.monotonic() >= since + RECOVERY:
+                    STREAMS.check(False, stream=stream)
             raise
         missing_since.pop(stream, None)
         STREAMS.check(True)
@@ -110,8 +155,8 @@ class JetStream(seedbed.Client):
 
     @blocking
     async def create(self):
-        for name, options in {"log": {"duplicate_window": FOREVER}, "jobs": {"retention": RETENTION}}.items():
-            await self.js.add_stream(name=name, subjects=[f"{name}.>"], num_replicas=REPLICAS, **options)
+        await self.js.add_stream(name="log", subjects=["log.>"], num_replicas=REPLICAS, duplicate_window=FOREVER)
+        await self.js.add_stream(name="jobs", subjects=["jobs.>"], num_replicas=REPLICAS, retention=RETENTION)
         await self.js.add_stream(name="notes", subjects=["notes.>"], num_replicas=REPLICAS)
         await self.js.add_consumer("jobs", durable_name="workers", ack_policy="explicit", ack_wait=1)
         await self.js.create_key_value(bucket="store", replicas=REPLICAS, history=2)
@@ -120,37 +165,53 @@ class JetStream(seedbed.Client):
 
     @blocking
     async def add(self, key, value):
-        """Repeats a message until it is acknowledged, which its id makes safe."""
+        """Publishes a message until it is acknowledged. The server recognizes the repetitions by their id."""
+        message_id = value[:ID_LENGTH]
+        headers = {"Nats-Msg-Id": message_id}
         while True:
-            with contextlib.suppress(TimeoutError, js_errors.NoStreamResponseError):
-                ack = await self.js.publish(f"log.{key}", value.encode(), 0.7, headers={"Nats-Msg-Id": value[:8]})
+            with contextlib.suppress(asyncio.TimeoutError, js_errors.NoStreamResponseError):
+                ack = await self.js.publish(f"log.{key}", value.encode(), timeout=0.7, headers=headers)
                 NUMBERED.check(ack.seq, is_duplicate=ack.duplicate)
                 if ack.seq:
-                    sequences[value[:8]] = ack.seq
+                    sequences[message_id] = ack.seq
                     return Reply(revision=ack.seq)
             await asyncio.sleep(0.2)
 
     @blocking
     async def read(self, key):
-        """A consumer may live on a replica that lags. So this asks the leader for the last message, and awaits that."""
+        """Reads all messages of a key through a temporary consumer."""
         subject = f"log.{key}"
-        if not (await self.info("log", subjects_filter=subject)).state.subjects:
+        info = await self.info("log", subjects_filter=subject)
+        if not info.state.subjects:
             return []
-        last = (await self.js.get_msg("log", subject=subject)).seq
+        # The consumer may live on a replica that lags, so the leader must say which message is the last.
+        last_message = await self.js.get_msg("log", subject=subject)
+
         inbox = await self.connection.subscribe(self.connection.new_inbox())
         options = {"ack_policy": "none", "mem_storage": True, "num_replicas": 1}
         await self.js.add_consumer("log", deliver_subject=inbox.subject, filter_subject=subject, **options)
-        values, sequence = [], 0
-        while sequence < last:
-            message = await inbox.next_msg(None)
+        values = await self.receive_values(inbox, last_message.seq)
+        await inbox.unsubscribe()
+        return values
+
+    async def receive_values(self, inbox, last_sequence):
+        """Receives and checks the messages of `log` up to a sequence number."""
+        values = []
+        sequence = 0
+        while sequence < last_sequence:
+            message = await inbox.next_msg(timeout=None)
+            # A status message has no reply subject, and a lost delivery leaves a gap in the consumer's numbers.
             if not message.reply or message.metadata.sequence.consumer != len(values) + 1:
                 raise Fail("the delivery was interrupted")
-            value, sequence = message.data.decode(), message.metadata.sequence.stream
-            expected = sequences.get(value[:8], sequence)
-            DEDUPLICATION.check(value not in values, id=value[:8], again_at=sequence)
-            SEQUENCES.check(sequence == expected, id=value[:8], expected=expected, found=sequence)
+
+            value = message.data.decode()
+            message_id = value[:ID_LENGTH]
+            sequence = message.metadata.sequence.stream
+            DEDUPLICATION.check(value not in values, id=message_id, again_at=sequence)
+            if message_id in sequences:
+                expected = sequences[message_id]
+                SEQUENCES.check(sequence == expected, id=message_id, expected=expected, found=sequence)
             values.append(value)
-        await inbox.unsubscribe()
         return values
 
     # The custom operations.
@@ -158,13 +219,14 @@ class JetStream(seedbed.Client):
     @blocking
     async def duplicate(self):
         """Publishes a message with an id that has been acknowledged before."""
-        if sequences:
-            name, sequence = self.random.choice(list(sequences.items()))
-            ack = await self.js.publish("log.again", headers={"Nats-Msg-Id": name})
-            NUMBERED.check(ack.seq, is_duplicate=ack.duplicate)
-            if ack.seq:
-                DEDUPLICATION.check(ack.duplicate and ack.seq == sequence, id=name, first=sequence, second=ack)
-            return name
+        if not sequences:
+            return None
+        message_id, sequence = self.random.choice(list(sequences.items()))
+        ack = await self.js.publish("log.again", headers={"Nats-Msg-Id": message_id})
+        NUMBERED.check(ack.seq, is_duplicate=ack.duplicate)
+        if ack.seq:
+            DEDUPLICATION.check(ack.duplicate and ack.seq == sequence, id=message_id, first=sequence, second=ack)
+        return message_id
 
     @blocking
     async def consume(self):
@@ -172,47 +234,65 @@ class JetStream(seedbed.Client):
         job = self.token().encode()
         # Another session may receive the job before this one learns its number.
         open_jobs[job] = 0
-        sequence = (await self.js.publish(f"jobs.{self.random.randrange(3)}", job)).seq
+        ack = await self.js.publish(f"jobs.{self.random.randrange(3)}", job)
         if job in open_jobs:
-            open_jobs[job] = sequence
+            open_jobs[job] = ack.seq
 
-        # A new inbox receives only what the server sends from now on.
-        began, subscription = time.monotonic(), await self.js.pull_subscribe_bind("workers", "jobs")
-        messages = []
-        with contextlib.suppress(TimeoutError):
-            messages = await subscription.fetch(1000 if self.is_final else self.random.randint(1, 3), 0.5)
-        await subscription.unsubscribe()
-        await asyncio.gather(*(self.work(message, began) for message in messages))
+        fetch_began = time.monotonic()
+        messages = await self.fetch_jobs()
+        await asyncio.gather(*(self.handle_job(message, fetch_began) for message in messages))
 
-        floor = (await self.js.consumer_info("jobs", "workers")).ack_floor.stream_seq
-        waiting = [sequence for sequence in list(open_jobs.values()) if sequence]
+        # The consumer regards all messages up to its floor as acknowledged, so no open job may be among them.
+        consumer = await self.js.consumer_info("jobs", "workers")
+        floor = consumer.ack_floor.stream_seq
+        waiting = [sequence for sequence in open_jobs.values() if sequence]
         DELIVERIES.check(all(sequence > floor for sequence in waiting), ack_floor=floor, unacknowledged=waiting)
         if self.is_final and waiting:
             raise Fail(f"the jobs {waiting} have not been delivered")
-        return f"published {sequence}, received {[message.metadata.sequence.stream for message in messages]}"
+        return f"published {ack.seq}, received {[message.metadata.sequence.stream for message in messages]}"
 
-    async def work(self, message, fetched):
-        ACKS.check(done_jobs.get(message.data, fetched) >= fetched, message=message.metadata)
+    async def fetch_jobs(self):
+        """Fetches jobs through a new inbox, which receives only what the server sends from now on."""
+        subscription = await self.js.pull_subscribe_bind("workers", "jobs")
+        count = 1000 if self.is_final else self.random.randint(1, 3)
+        try:
+            messages = await subscription.fetch(count, timeout=0.5)
+        except asyncio.TimeoutError:
+            messages = []
+        await subscription.unsubscribe()
+        return messages
+
+    async def handle_job(self, message, fetch_began):
+        """Acknowledges a job. Before the heal, some jobs are rejected or ignored, so that they are delivered again."""
+        job = message.data
+        was_done = job in done_jobs and done_jobs[job] < fetch_began
+        ACKS.check(not was_done, message=message.metadata)
+
         if self.is_final or self.random.random() < 0.8:
-            open_jobs.pop(message.data, None)
+            open_jobs.pop(job, None)
             await message.ack_sync()
-            done_jobs.setdefault(message.data, time.monotonic())
+            done_jobs.setdefault(job, time.monotonic())
         elif self.random.random() < 0.5:
             await message.nak()
 
     @blocking
     async def update(self):
         """Reads a key of the key-value store, which may be stale, and writes it if it still has that revision."""
-        store, key = await self.js.key_value("store"), self.random.choice("ab")
+        store = await self.js.key_value("store")
+        key = self.random.choice("ab")
         try:
-            old = (await store.get(key)).revision
+            entry = await store.get(key)
+            old = entry.revision
         except js_errors.KeyNotFoundError:
             old = 0
+
         earlier = updates[key].copy()
         try:
             new = await store.update(key, self.token().encode(), last=old)
         except js_errors.KeyWrongLastSequenceError:
             return f"{key} is no longer at {old}"
+
+        # If the ranges of two updates overlap, one of them has replaced a revision that it did not expect.
         rivals = [other for other in updates[key] if other.start < new and old < other.stop]
         are_concurrent = bool(rivals) and not any(rival in earlier for rival in rivals)
         details = {"key": key, "expected": old, "revision": new, "rivals": rivals, "are_concurrent": are_concurrent}
@@ -222,89 +302,113 @@ class JetStream(seedbed.Client):
 
     @blocking
     async def remove(self):
-        """Publishes a note, and may remove earlier ones. A deposed leader has stale notes, so the check comes last."""
+        """Publishes a note, and may remove earlier ones."""
+        # A deposed leader has stale notes, so they are checked only after the heal.
         if self.is_final:
-            known = notes.copy()
-            found = (await self.info("notes", subjects_filter=">")).state.subjects or {}
-            for subject, sequence in known.items():
-                against = removed if subject in found else may_be_removed
-                is_covered = any(sequence in span for span in against)
-                REMOVALS.check(is_covered != (subject in found), sequence=sequence, is_present=subject in found)
-        subject = f"notes.{self.token()}"
-        notes[subject] = (await self.js.publish(subject, bytes(self.random.choice([1, 100, 10_000])))).seq
+            await self.check_notes()
 
-        subject, sequence = self.random.choice(list(notes.items())[-8:])
+        new_subject = f"notes.{self.token()}"
+        ack = await self.js.publish(new_subject, bytes(self.random.choice([1, 100, 10_000])))
+        notes[new_subject] = ack.seq
+
+        recent_notes = list(notes.items())[-8:]
+        subject, sequence = self.random.choice(recent_notes)
         # The last way is rare, since it removes the evidence about all earlier notes.
         [way] = self.random.choices(["keep", "delete", "purge", "purge up to"], [20, 10, 10, 1])
-        if way == "keep" or self.is_final or any(sequence in span for span in may_be_removed):
+        if way == "keep" or self.is_final or is_in_any(sequence, may_be_removed):
             return "kept all"
-        span = range(1 if way == "purge up to" else sequence, sequence + 1)
+
+        first = 1 if way == "purge up to" else sequence
+        span = range(first, sequence + 1)
         may_be_removed.append(span)
         if way == "delete":
             await self.js.delete_msg("notes", sequence)
+        elif way == "purge":
+            await self.js.purge_stream("notes", subject=subject)
         else:
-            await self.js.purge_stream("notes", **({"subject": subject} if way == "purge" else {"seq": span.stop}))
+            await self.js.purge_stream("notes", seq=span.stop)
         removed.append(span)
         return f"{way} {sequence}"
 
+    async def check_notes(self):
+        known = notes.copy()
+        info = await self.info("notes", subjects_filter=">")
+        present = info.state.subjects or {}
+        for subject, sequence in known.items():
+            if subject in present:
+                REMOVALS.check(not is_in_any(sequence, removed), sequence=sequence, is_present=True)
+            else:
+                REMOVALS.check(is_in_any(sequence, may_be_removed), sequence=sequence, is_present=False)
+
     @blocking
     async def command(self):
-        """Sends any request that changes the state. It needs no model, and an error is an acceptable reply."""
-        choose, js = self.random.choice, self.js
-        stream, consumer, number = "scratch", choose(["c", "d"]), self.random.randint(1, 12)
-        subject, data = f"{stream}.{choose('abc')}", bytes(choose([0, 10, 1000]))
+        """Sends a random request that changes the state. It needs no model, and an error is an acceptable reply."""
+        choose = self.random.choice
+        stream = "scratch"
+        consumer = choose(["c", "d"])
+        number = self.random.randint(1, 12)
+        subject = f"{stream}.{choose('abc')}"
+        data = bytes(choose([0, 10, 1000]))
         config = {"name": stream, "subjects": [f"{stream}.*"], "num_replicas": REPLICAS, "allow_rollup_hdrs": True}
-        limit = choose([{}, {"max_msgs": number}, {"max_msgs_per_subject": 2}, {"max_bytes": 3000}])
+        config |= choose([{}, {"max_msgs": number}, {"max_msgs_per_subject": 2}, {"max_bytes": 3000}])
         headers = choose([{"Nats-Rollup": "sub"}, {"Nats-Msg-Id": str(number)}, {"Nats-Expected-Last-Sequence": "3"}])
-        method, arguments, options = choose(
-            [
-                *[(js.publish, [subject, data], {})] * 6,
-                *[(js.publish, [subject, data], {"headers": headers})] * 2,
-                *[(js.add_stream, [], config | limit)] * 2,
-                (js.update_stream, [], config | limit),
-                (js.purge_stream, [stream], choose([{}, {"subject": subject}, {"keep": 2}, {"seq": number}])),
-                (js.delete_msg, [stream, number], {}),
-                (js.add_consumer, [stream], {"durable_name": consumer, "filter_subject": subject}),
-                (js.delete_consumer, [stream, consumer], {}),
-            ]
-        )
+        purge_options = choose([{}, {"subject": subject}, {"keep": 2}, {"seq": number}])
+
+        # A call that is listed several times is that much more likely.
+        calls = 6 * [Call(self.js.publish, [subject, data], {})]
+        calls += 2 * [Call(self.js.publish, [subject, data], {"headers": headers})]
+        calls += 2 * [Call(self.js.add_stream, [], config)]
+        calls += [
+            Call(self.js.update_stream, [], config),
+            Call(self.js.purge_stream, [stream], purge_options),
+            Call(self.js.delete_msg, [stream, number], {}),
+            Call(self.js.add_consumer, [stream], {"durable_name": consumer, "filter_subject": subject}),
+            Call(self.js.delete_consumer, [stream, consumer], {}),
+        ]
+        call = choose(calls)
+
         try:
-            reply = await method(*arguments, **options)
+            reply = await call.method(*call.arguments, **call.options)
         except (js_errors.APIError, js_errors.NoStreamResponseError) as error:
             reply = error
-        return f"{method.__name__} {stream} {subject} {number} {options}: {type(reply).__name__}"
+        return f"{call.method.__name__} {stream} {subject} {number} {call.options}: {type(reply).__name__}"
 
     # The dump and the actions.
 
     @blocking
     async def dump(self):
         """This server's own state of each stream, or the leader's if it has no replica of the stream."""
-        state, reports = {}, {}
-        for name in sorted({"log", "jobs", "notes", "KV_store", *((await self.api("STREAM.NAMES"))["streams"] or [])}):
-            cluster = (await self.info(name)).cluster
-            is_replica = REPLICAS == 1 or any(peer.name == self.host for peer in cluster.replicas or [])
-            host = self.host if is_replica else cluster.leader
+        # The streams of the setup must exist even if the server does not list them.
+        names = {"log", "jobs", "notes", "KV_store"}
+        listing = await self.api("STREAM.NAMES")
+        names.update(listing["streams"] or [])
+
+        state = {}
+        reports = {}
+        for name in sorted(names):
+            info = await self.info(name)
+            is_replica = REPLICAS == 1 or any(peer.name == self.host for peer in info.cluster.replicas or [])
+            host = self.host if is_replica else info.cluster.leader
             if host and host not in reports:
-                reports[host] = await self.report(host)
-            if not (stream := reports.get(host, {}).get(name)):
+                reports[host] = await self.fetch_report(host)
+            stream = reports.get(host, {}).get(name)
+            if not stream:
                 raise Fail(f"{host} does not have the stream {name}")
-            # Releases differ in the first number of an empty stream.
-            fields = ["messages", "bytes", "last_seq"] + ["first_seq"] * bool(stream["state"]["messages"])
-            state[name] = {field: stream["state"][field] for field in fields}
-            for consumer in stream.get("consumer_detail", []):
-                if "durable_name" in consumer["config"]:
-                    state[f"{name}, consumer {consumer['name']}"] = consumer["config"].get("filter_subject")
+            state |= summarize_stream(name, stream)
         return state
 
-    async def report(self, host):
+    async def fetch_report(self, host):
         """The streams of a server by their names, from its monitoring port."""
-        reader, writer = await asyncio.open_connection(host, 8222)
+        reader, writer = await asyncio.open_connection(host, MONITORING_PORT)
         with contextlib.closing(writer):
             writer.write(b"GET /jsz?accounts=true&consumers=true&config=true HTTP/1.0\r\n\r\n")
-            try:
-                report = json.loads((await reader.read()).partition(b"\r\n\r\n")[2])
-            except ValueError as error:
-                raise Fail("the report is incomplete") from error
+            response = await reader.read()
+
+        _headers, _, body = response.partition(b"\r\n\r\n")
+        try:
+            report = json.loads(body)
+        except ValueError as error:
+            raise Fail("the report is incomplete") from error
         accounts = report.get("account_details", [])
         return {stream["name"]: stream for account in accounts for stream in account.get("stream_detail", [])}
 
@@ -319,9 +423,9 @@ class JetStream(seedbed.Client):
     @blocking
     async def resize(self):
         """Updates a stream. If there are spare servers, they join it or leave it."""
-        config = (await self.info(self.any_stream())).config
+        info = await self.info(self.any_stream())
         replicas = self.random.choice([REPLICAS, len(SERVERS)])
-        await self.js.update_stream(config, num_replicas=replicas, description=self.token())
+        await self.js.update_stream(info.config, num_replicas=replicas, description=self.token())
 
 
 seedbed.serve(JetStream)
