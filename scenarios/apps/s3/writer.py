@@ -1,10 +1,15 @@
-"""Keeps logs in S3, as table formats do: entry N is the object LOG/N, which only one writer can create."""
+"""Keeps logs in S3, as table formats do: entry N is the object LOG/N, which only one writer can create.
+
+`POST /LOG` appends an entry, and `GET /LOG` returns all entries. The argument `own-conflict` enables a planted bug.
+"""
 
 import itertools
 import subprocess
 import sys
 import uuid
 from http.server import BaseHTTPRequestHandler, HTTPServer
+
+HAS_PLANTED_BUG = sys.argv[1] == "own-conflict"
 
 CURL = ["curl", "--silent", "--max-time", "10", "--write-out", "%{http_code}"]
 SIGNATURE = ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", "minioadmin:minioadmin"]
@@ -16,8 +21,10 @@ def s3(key, *options):
     for _ in range(3):
         command = [*CURL, *SIGNATURE, *UNSIGNED_BODY, *options, f"http://s3:9000/logs{key}"]
         output = subprocess.run(command, capture_output=True, text=True).stdout
-        if output[-3:] in ("200", "404", "412"):
-            return int(output[-3:]), output[:-3]
+        # curl prints the status after the body. 412 means that the object exists already.
+        status = output[-3:]
+        if status in ("200", "404", "412"):
+            return int(status), output.removesuffix(status)
     raise OSError(f"S3 has answered {output!r}")
 
 
@@ -27,8 +34,8 @@ def append(log, text):
         status, _ = s3(f"{log}/{number}", "--request", "PUT", "--header", "If-None-Match: *", "--data-raw", entry)
         if status == 200:
             return
-        # The bug: the object that is in the way may be this very entry, if the first reply was lost.
-        if sys.argv[1] != "own-conflict" and s3(f"{log}/{number}") == (200, entry):
+        # If the first reply was lost, the existing object may be this very entry. The planted bug overlooks that.
+        if not HAS_PLANTED_BUG and s3(f"{log}/{number}") == (200, entry):
             return
 
 
@@ -37,12 +44,14 @@ def read(log):
         status, entry = s3(f"{log}/{number}")
         if status == 404:
             return
-        yield entry.split(" ", 1)[1]
+        _uuid, text = entry.split(" ", 1)
+        yield text
 
 
 class Handler(BaseHTTPRequestHandler):
     def do_POST(self):
-        append(self.path, self.rfile.read(int(self.headers["Content-Length"])).decode())
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        append(self.path, body.decode())
         self.answer("")
 
     def do_GET(self):

@@ -27,12 +27,14 @@ class Database(seedbed.Client):
         self.database.close()
 
     def read(self, key):
+        # With `max`, a missing key yields a row with NULL.
         return self.database.execute("SELECT max(value) FROM registers WHERE key = ?", [key]).fetchone()[0]
 
     def write(self, key, value):
         self.database.execute("REPLACE INTO registers VALUES (?, ?)", [key, value])
 
     def command(self):
+        """Runs a random statement, whose effect the dumps show. An error is an acceptable reply."""
         statement = self.random.choice(STATEMENTS)
         statement = statement.format(table=self.random.choice("xy"), number=self.random.randrange(5))
         try:

@@ -17,10 +17,24 @@ from etcd_operator import Operator
 from etcd_watches import acknowledged, new_value, subscribe
 from seedbed import Fail, Reply, Unknown
 
+# Whether a stream may have several watches, a progress request or a slow reader.
 VARIED_WATCHES = os.environ.get("VARIED_WATCHES") != "false"
+
+# The keys of the model are `k000`, `k001` and so on. The operation `command` has keys of its own.
+MODEL_KEYS = span(b"k")
+COMMAND_PREFIX = b"c"
+
+
+def reply_for_event(event):
+    pair = event["kv"]
+    value = new_value(event)
+    text = None if value is None else value.decode()
+    return Reply(text, key=pair["key"].decode(), version=pair["mod_revision"], revision=pair["mod_revision"])
 
 
 class Etcd(Operator):
+    """The operations of a session. The base class has the connection and the actions."""
+
     #: The revision of the last response to any session.
     last_revision = 1
     #: Whether the final workload has begun its reads. They follow the dumps that show what the faults have left.
@@ -32,6 +46,7 @@ class Etcd(Operator):
         return response
 
     def grammar(self, prefix):
+        """A grammar for the keys with a prefix, which reads at recent revisions."""
         revisions = [max(1, Etcd.last_revision - age) for age in (0, 0, 1, 2, 10)]
         return Grammar(self.random, prefix, revisions)
 
@@ -39,50 +54,62 @@ class Etcd(Operator):
 
     def read(self, key):
         """Reads a key alone, in a transaction, or as the beginning of a range."""
-        Etcd.has_compared_members |= self.is_final
-        way = self.random.randrange(4)
-        alone = {"key": key.encode()}
-        if way == 0:
-            response = self.ask("kv/txn", success=[{"request_range": alone}])
-            found = pairs(response, 0)
-        else:
-            response = self.ask("kv/range", **alone, **({"range_end": b"l", "limit": 2} if way == 1 else {}))
-            found = pairs(response)
+        if self.is_final:
+            Etcd.has_compared_members = True
+
+        match self.random.choice(["transaction", "range", "alone", "alone"]):
+            case "transaction":
+                response = self.ask("kv/txn", success=[{"request_range": {"key": key.encode()}}])
+                found = pairs(response, 0)
+            case "range":
+                response = self.ask("kv/range", key=key.encode(), range_end=MODEL_KEYS["range_end"], limit=2)
+                found = pairs(response)
+            case "alone":
+                response = self.ask("kv/range", key=key.encode())
+                found = pairs(response)
+
+        # If the key is missing, a range begins with a later one.
         if not found or found[0]["key"].decode() != key:
             return Reply(revision=revision(response))
         return Reply(found[0]["value"].decode(), version=found[0]["mod_revision"], revision=revision(response))
 
     def write(self, key, value):
-        return self.change(self.ask("kv/put", key=key.encode(), value=value.encode()), key, value)
+        response = self.ask("kv/put", key=key.encode(), value=value.encode())
+        return self.record_change(response, key, value)
 
     def delete(self, key):
         response = self.ask("kv/deleterange", key=key.encode())
-        return self.change(response, key, None) if "deleted" in response else None
+        return self.record_change(response, key, None) if "deleted" in response else None
 
     def cas(self, key, old, value):
         compare = {"key": key.encode(), "target": "VALUE", "value": old.encode()}
         response = self.ask("kv/txn", compare=[compare], success=[put(key.encode(), value.encode())])
-        return self.change(response, key, value) if response.get("succeeded") else False
+        return self.record_change(response, key, value) if response.get("succeeded") else False
 
-    def change(self, response, key, value):
-        acknowledged[revision(response)] = {key.encode(): value and value.encode()}
+    def record_change(self, response, key, value):
+        """Records an acknowledged change for the checks of the watches, and returns the reply for Seedbed."""
+        acknowledged[revision(response)] = {key.encode(): None if value is None else value.encode()}
         return Reply(version=revision(response), revision=revision(response))
 
     def watch(self, key, start=None):
-        """Some streams have further watches or a progress request, and some are not read for a while."""
+        """Yields the changes of one key, or of all keys of the model, from the revision `start` on."""
         grammar = self.grammar(etcd_queries.PREFIX)
         covers_all = self.random.random() < 0.8
-        request = span(b"k") if covers_all else {"key": key.encode()}
-        request |= {"start_revision": start or 0, **grammar.some(0.4, prev_kv=True, progress_notify=True)}
+        keys = MODEL_KEYS if covers_all else {"key": key.encode()}
+        options = grammar.some(0.4, prev_kv=True, progress_notify=True)
+        requests = [{**keys, "start_revision": start or 0, **options}]
 
+        # Some streams have further watches or a progress request, and some are not read for a while.
         is_varied = VARIED_WATCHES and not self.is_final and self.random.random() < 0.5
         is_slow = is_varied and self.random.random() < 0.12
-        further = grammar.pick(1, 2, 12) if is_slow else int(is_varied)
-        requests = [request, *(grammar.watch() for _ in range(further))]
         if is_slow:
+            requests += [grammar.watch() for _ in range(grammar.pick(1, 2, 12))]
             self.gateway.shrink_buffer()
+        elif is_varied:
+            requests.append(grammar.watch())
+        asks_for_progress = is_varied and self.random.random() < 0.5
 
-        for response in subscribe(self.gateway, requests, asks_for_progress=is_varied and self.random.random() < 0.5):
+        for response in subscribe(self.gateway, requests, asks_for_progress):
             if response.get("canceled"):
                 raise Fail(response)
             if response.get("created"):
@@ -90,35 +117,51 @@ class Etcd(Operator):
                 if is_slow:
                     time.sleep(self.random.uniform(0.1, 2))
             for event in response.get("events", []):
-                value = new_value(event)
-                at = event["kv"]["mod_revision"]
-                yield Reply(value and value.decode(), key=event["kv"]["key"].decode(), version=at, revision=at)
+                yield reply_for_event(event)
 
     # The model `list-append`.
 
     def txn(self, steps):
         """Reads all keys, and then writes if none of them has changed, as etcd's software transactional memory does."""
-        Etcd.has_compared_members |= self.is_final
-        keys = list(dict.fromkeys(key for _, key, _ in steps))
-        try:
-            response = self.ask("kv/txn", success=[{"request_range": {"key": key.encode()}} for key in keys])
-        except (Unknown, OSError) as error:
-            raise Fail(error) from error
-        found = {key: (pairs(response, index) or [{}])[0] for index, key in enumerate(keys)}
+        if self.is_final:
+            Etcd.has_compared_members = True
+        distinct_keys = list(dict.fromkeys(key for _, key, _ in steps))
+        found = self.read_pairs(distinct_keys)
+
+        # Perform the steps on local copies. A list is stored as words that are separated by spaces.
         lists = {key: pair.get("value", b"").decode().split() for key, pair in found.items()}
+        writes = {}
         results = []
         for function, key, value in steps:
             if function == "append":
                 lists[key].append(value)
-            results.append([function, key, value or list(lists[key])])
+                writes[key] = put(key.encode(), " ".join(lists[key]).encode())
+                results.append([function, key, value])
+            else:
+                results.append([function, key, lists[key].copy()])
+        if not writes:
+            return results
 
-        written = dict.fromkeys(key for function, key, _ in steps if function == "append")
-        compare = [
+        unchanged = [
             {"key": key.encode(), "target": "MOD", "mod_revision": pair.get("mod_revision", 0)}
             for key, pair in found.items()
         ]
-        writes = [put(key.encode(), " ".join(lists[key]).encode()) for key in written]
-        return results if not writes or self.ask("kv/txn", compare=compare, success=writes).get("succeeded") else False
+        response = self.ask("kv/txn", compare=unchanged, success=list(writes.values()))
+        return results if response.get("succeeded") else False
+
+    def read_pairs(self, keys):
+        """Reads keys atomically. Returns the pair of each key, which is empty if the key is missing."""
+        try:
+            response = self.ask("kv/txn", success=[{"request_range": {"key": key.encode()}} for key in keys])
+        except (Unknown, OSError) as error:
+            # The transaction has not written anything yet.
+            raise Fail(error) from error
+
+        found = {}
+        for index, key in enumerate(keys):
+            matches = pairs(response, index)
+            found[key] = matches[0] if matches else {}
+        return found
 
     # The custom operations, for which a refusal is an acceptable reply.
 
@@ -131,8 +174,8 @@ class Etcd(Operator):
         return etcd_leases.use_any(self.gateway, self.random)
 
     def command(self):
-        """Sends any request. It needs no model, since the dumps show its effect."""
-        path, request = self.grammar(b"c").command()
+        """Sends a random request. It needs no model, since the dumps show its effect."""
+        path, request = self.grammar(COMMAND_PREFIX).command()
         try:
             self.ask(path, **request)
         except Refused as refusal:
@@ -140,7 +183,11 @@ class Etcd(Operator):
         return f"{path} {brief(request)}"
 
     def dump(self):
-        """The metadata takes many requests, so it is not read again after each write of the final workload."""
+        """Returns the state of this member.
+
+        The metadata takes many requests, so it is not read again after each write of the final workload.
+
+        """
         state = etcd_dump.data(self.gateway)
         if Etcd.has_compared_members:
             return state

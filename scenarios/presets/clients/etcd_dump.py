@@ -1,21 +1,37 @@
-"""What a member of etcd reports about the state of its cluster."""
+"""Reads the state of a cluster of etcd from one member, so that Seedbed can compare the members.
+
+The state is a dictionary with an entry for each object, such as `key k000`, `lease 1` or `role root`.
+"""
 
 from etcd_gateway import OPEN_END, brief, pairs
 from seedbed import Unknown
 
 # These fields may differ between members, or change without a request.
 VOLATILE = {
-    *("header", "member_id", "raft_term", "TTL"),
-    *("leader", "raftIndex", "raftTerm", "raftAppliedIndex", "dbSize", "dbSizeInUse"),
-    *("version", "storageVersion", "downgradeInfo", "dbSizeQuota", "hash_revision"),  # These depend on the release.
+    "header",
+    "member_id",
+    "raft_term",
+    "TTL",
+    "leader",
+    "raftIndex",
+    "raftTerm",
+    "raftAppliedIndex",
+    "dbSize",
+    "dbSizeInUse",
+    # These depend on the release.
+    "version",
+    "storageVersion",
+    "downgradeInfo",
+    "dbSizeQuota",
+    "hash_revision",
 }
 
 # Only later releases have these calls. Once a member has lacked one, no member is asked, so that releases can be mixed.
 optional_calls = {"maintenance/hashkv", "auth/status"}
 
 
-def lasting(response):
-    """The other fields of a response. Its lists are sets, whose order means nothing."""
+def stable_fields(response):
+    """The fields of a response that are not `VOLATILE`. Lists are sorted, since their order means nothing."""
     fields = {name: brief(value) for name, value in response.items() if name not in VOLATILE}
     return {name: sorted(value, key=repr) if isinstance(value, list) else value for name, value in fields.items()}
 
@@ -23,15 +39,18 @@ def lasting(response):
 def data(gateway):
     """The pairs and the revision. The read is linearizable, so it also brings the member up to date."""
     response = gateway.ask("kv/range", key=b"\0", range_end=OPEN_END)
-    state = {f"key {brief(pair.pop('key'))}": brief(pair) for pair in pairs(response)}
-    return state | {"header": lasting(response["header"])}
+    state = {}
+    for pair in pairs(response):
+        key = pair.pop("key")
+        state[f"key {brief(key)}"] = brief(pair)
+    return state | {"header": stable_fields(response["header"])}
 
 
 def metadata(gateway):
-    """Everything else."""
+    """The status, the alarms, the members, the leases, the roles and the users."""
 
     def ask(path, **request):
-        return lasting(gateway.ask(path, **request))
+        return stable_fields(gateway.ask(path, **request))
 
     state = {"status": ask("maintenance/status"), "alarms": ask("maintenance/alarm")}
     for member in ask("cluster/member/list")["members"]:
@@ -42,6 +61,7 @@ def metadata(gateway):
         state[f"role {role}"] = ask("auth/role/get", role=role)
     for user in ask("auth/user/list").get("users", []):
         state[f"user {user}"] = ask("auth/user/get", name=user)
+
     for path in sorted(optional_calls):
         try:
             state[path] = ask(path)

@@ -1,23 +1,27 @@
-"""A grammar of the requests in https://etcd.io/docs/v3.5/dev-guide/api_reference_v3/.
+"""Draws random requests for the API in https://etcd.io/docs/v3.5/dev-guide/api_reference_v3/.
 
-Each option is drawn on its own, so that all combinations occur. Names come from small pools, so that requests meet.
+Each option is drawn independently, so that all combinations occur. Names come from small pools, so that requests often
+concern the same object. A choice that is listed several times is that much more likely.
 """
 
 import os
 
 from etcd_gateway import FOREVER, OPEN_END, span
 
-# The preset describes these settings.
+# ../etcd.toml describes these settings.
 LARGEST_VALUE = int(os.environ.get("LARGEST_VALUE", "20000"))
 LEASES_IN_WRITES = os.environ.get("LEASES_IN_WRITES") != "false"
 REVISIONS_IN_WRITES = os.environ.get("REVISIONS_IN_WRITES") != "false"
 EXTREME_IDS = os.environ.get("EXTREME_IDS") != "false"
 
 LARGEST_INTEGER = 2**63 - 1
-LONGEST_TTL = 9_000_000_000
-LEASES = [1, 2**40]
+LONGEST_TTL = 9_000_000_000  # etcd's limit, in seconds.
+LEASE_IDS = [1, 2**40]
 
-# The endings of the keys, in their order.
+# How deeply transactions are nested within a transaction.
+MAX_NESTING = 2
+
+# A key is the prefix of its grammar and one of these suffixes, which are in ascending order.
 SUFFIXES = [b"", b"\0", b"a", b"a\0", b"a\xff", b"b" * min(LARGEST_VALUE, 5000), b"c", b"\xff"]
 
 # The field of a pair that each target of a sort or of a comparison means.
@@ -44,14 +48,17 @@ class Grammar:
         return self.random.choice(choices)
 
     def some(self, chance, **options):
-        """Keeps each of the options with a chance."""
+        """Returns a random subset of the options, which has each of them with the probability `chance`."""
         return {name: value for name, value in options.items() if self.random.random() < chance}
 
     # Values.
 
     def value(self):
+        """Random bytes, or one of a few short values that comparisons can match."""
         length = self.pick(4, 4, self.random.randint(1, LARGEST_VALUE), LARGEST_VALUE)
-        return self.random.randbytes(length) if self.random.random() < 0.6 else self.pick(b"", b"\0", b"a", b"\xff")
+        if self.random.random() < 0.6:
+            return self.random.randbytes(length)
+        return self.pick(b"", b"\0", b"a", b"\xff")
 
     def bound(self):
         """A number to compare revisions with."""
@@ -71,6 +78,7 @@ class Grammar:
     # The key-value store.
 
     def range(self, has_revision=True):
+        """A read. If `has_revision` is true, it may ask for a past revision."""
         request = self.selection()
         request |= self.some(
             0.5,
@@ -86,29 +94,33 @@ class Grammar:
         return request
 
     def put(self, key):
-        request = {"key": key, **self.some(0.4, prev_kv=True), **self.some(0.07, ignore_value=True, ignore_lease=True)}
+        request = {"key": key}
+        request |= self.some(0.4, prev_kv=True)
+        request |= self.some(0.07, ignore_value=True, ignore_lease=True)
         if "ignore_value" not in request:
             request["value"] = self.value()
         if "ignore_lease" not in request and LEASES_IN_WRITES:
-            request |= self.some(0.15, lease=self.pick(*LEASES))
+            request |= self.some(0.15, lease=self.pick(*LEASE_IDS))
         return request
 
     def delete_range(self, keys):
         return self.interval(keys) | self.some(0.5, prev_kv=True)
 
     def compare(self):
+        """A condition of a transaction."""
         operands = {
             "VALUE": self.value(),
             "VERSION": self.pick(0, 1, 2, LARGEST_INTEGER),
             "CREATE": self.bound(),
             "MOD": self.bound(),
-            "LEASE": self.pick(0, *LEASES),
+            "LEASE": self.pick(0, *LEASE_IDS),
         }
         target = self.pick(*operands)
         result = self.pick("EQUAL", "NOT_EQUAL", "LESS", "GREATER")
         return {**self.selection(), "target": target, "result": result, TARGETS[target]: operands[target]}
 
     def txn(self):
+        """A transaction. Some only read, and the others mix puts, deletions and reads."""
         if self.random.random() < 0.15:
             return self.branches(lambda: {"request_range": self.range()})
 
@@ -131,7 +143,7 @@ class Grammar:
         """A transaction of the requests that `step` draws, and of further transactions."""
 
         def step_or_txn():
-            is_nested = depth < 2 and self.random.random() < 0.12
+            is_nested = depth < MAX_NESTING and self.random.random() < 0.12
             return {"request_txn": self.branches(step, depth + 1)} if is_nested else step()
 
         return {
@@ -148,20 +160,28 @@ class Grammar:
         request |= self.some(0.4, filters=self.random.sample(["NOPUT", "NODELETE"], self.pick(1, 1, 1, 2)))
         return request | self.some(0.5, start_revision=self.pick(*self.revisions) + self.pick(0, 0, 1, 5))
 
-    # Each service lists its calls, by their paths.
+    # Each method `*_calls` draws candidate requests for one service, by their paths. `command` picks one of them.
 
     def command(self):
-        """Returns the path and the request of any call."""
-        services = [self.kv_calls, self.lease_calls, self.auth_calls, self.concurrency_calls, self.maintenance_calls]
-        (service,) = self.random.choices(services, [9, 4, 4, 1, 2])
-        return self.pick(*service().items())
+        """Returns the path and the request of a random call."""
+        weights = {
+            self.kv_calls: 9,
+            self.lease_calls: 4,
+            self.auth_calls: 4,
+            self.concurrency_calls: 1,
+            self.maintenance_calls: 2,
+        }
+        [draw_calls] = self.random.choices(list(weights), weights.values())
+        calls = draw_calls()
+        return self.pick(*calls.items())
 
     def kv_calls(self):
         writes = {"kv/put": self.put(self.pick(*self.keys)), "kv/txn": self.txn()}
         return writes | self.pick({"kv/deleterange": self.delete_range(self.keys)}, {"kv/range": self.range()})
 
     def lease_calls(self):
-        lease = self.pick(*LEASES, *([-1, LARGEST_INTEGER] if EXTREME_IDS else []))
+        extreme_ids = [-1, LARGEST_INTEGER] if EXTREME_IDS else []
+        lease = self.pick(*LEASE_IDS, *extreme_ids)
         if self.random.random() < 0.5:
             return {"lease/grant": {"ID": lease, "TTL": self.pick(FOREVER, LONGEST_TTL)}}
         return {"lease/revoke": {"ID": lease}, "lease/timetolive": {"ID": lease, **self.some(0.5, keys=True)}}
@@ -170,7 +190,7 @@ class Grammar:
         user = self.pick("drawn", "drawn", "dräwn")
         role = self.pick("a", "a", "a/ß")
         keys = self.interval(self.keys[:2])
-        password = self.pick("p", "p" * 72)
+        password = self.pick("p", "p" * 72)  # bcrypt accepts at most 72 bytes.
         additions = {
             "auth/role/add": {"name": role},
             "auth/role/grant": {"name": role, "perm": {**keys, "permType": self.pick("READ", "WRITE", "READWRITE")}},
@@ -188,7 +208,7 @@ class Grammar:
 
     def concurrency_calls(self):
         # Each lease has a name of its own, so that no call waits for another owner.
-        lease = self.pick(*LEASES)
+        lease = self.pick(*LEASE_IDS)
         name = self.prefix + b"lock%x" % lease
         leader = {"name": name, "key": name + b"/%x" % lease, "rev": self.pick(*self.revisions), "lease": lease}
         calls = {

@@ -1,4 +1,8 @@
-"""Grants, renews, revokes and examines leases of etcd. Times are those of `time.monotonic`."""
+"""The operation `lease`, which grants, renews and revokes leases of etcd, and checks when their keys vanish.
+
+Each lease has two keys. They must stay for its time to live (TTL) unless it is revoked, and must then vanish together.
+Times are in seconds of `time.monotonic`.
+"""
 
 import time
 
@@ -13,24 +17,33 @@ LEASE_EXPIRES = Guarantee("a lease that is not renewed expires", needs=[])
 # By how many seconds a lease may outlast its time to live after the heal. Each new leader extends it.
 GRACE = 20
 
+# The sessions grant new leases until this many are live.
+LIVE_LEASES = 3
+
 
 class Lease:
     """A lease with two keys."""
 
     def __init__(self, gateway, ttl, is_awaited=False):
+        """Grants the lease, and creates its keys."""
         began = time.monotonic()
         response = gateway.ask("lease/grant", TTL=ttl)
         self.id = response["ID"]
         self.ttl = response["TTL"]
         self.prefix = b"l%d/" % self.id
-        #: The guarantee that protects the keys, and until when.
+        #: The keys must stay until this time. The server cannot have started the TTL before the request began.
+        self.earliest_expiry = began + self.ttl
+        #: The guarantee that is violated if the keys vanish earlier.
         self.guarantee = LEASE_LASTS
-        self.until = began + self.ttl
-        #: Whether the run waits for the expiry after the heal, and until when.
+        #: Whether the run waits for the lease to expire after the heal.
         self.is_awaited = is_awaited
+        #: When that wait ends, once it has begun.
         self.deadline = None
+        #: Whether a revocation has been sent, even if it was not acknowledged.
         self.may_be_revoked = False
+        #: Whether the keys are known to be gone.
         self.has_ended = False
+
         gateway.ask("kv/txn", success=[put(self.prefix + name, name, lease=self.id) for name in (b"a", b"b")])
 
     def renew(self, gateway):
@@ -39,7 +52,7 @@ class Lease:
             if response.get("TTL", 0) > 0 and self.ttl < FOREVER:
                 RENEWAL_LASTS.expect()
                 self.guarantee = RENEWAL_LASTS
-                self.until = max(self.until, began + self.ttl)
+                self.earliest_expiry = max(self.earliest_expiry, began + self.ttl)
 
     def revoke(self, gateway):
         self.may_be_revoked = True
@@ -47,22 +60,32 @@ class Lease:
         self.has_ended = True
 
     def examine(self, gateway):
-        # Other sessions may change these during the request.
+        """Reads the keys, and checks them against what is known about the lease."""
+        # Other sessions may change these fields during the request.
         had_ended = self.has_ended
-        until = self.until
+        earliest_expiry = self.earliest_expiry
         guarantee = self.guarantee
 
-        count = len(pairs(gateway.ask("kv/range", **span(self.prefix))))
-        LEASE_ENDS.check(count in ((0,) if had_ended else (0, 2)), lease=self.id, keys=count)
-        self.has_ended |= count == 0
-        if not self.may_be_revoked:
-            guarantee.check(count or time.monotonic() >= until, lease=self.id, early_by=until - time.monotonic())
-            if self.has_ended:
-                LEASE_EXPIRES.check(True)
+        response = gateway.ask("kv/range", **span(self.prefix))
+        count = len(pairs(response))
+        allowed_counts = [0] if had_ended else [0, 2]
+        LEASE_ENDS.check(count in allowed_counts, lease=self.id, keys=count)
+        if count == 0:
+            self.has_ended = True
+        if self.may_be_revoked:
+            return
+
+        # Keys that are missing after the end of the TTL do not show how long they have stayed.
+        time_left = earliest_expiry - time.monotonic()
+        if count > 0 or time_left > 0:
+            guarantee.check(count > 0, lease=self.id, early_by=time_left)
+        if self.has_ended:
+            LEASE_EXPIRES.check(True)
 
     def require_expiry(self):
-        """Fails the operation, which Seedbed then repeats, until the lease is overdue."""
-        self.deadline = self.deadline or time.monotonic() + self.ttl + GRACE
+        """Raises `Fail`, so that Seedbed repeats the operation. Once the lease is overdue, reports a violation."""
+        if self.deadline is None:
+            self.deadline = time.monotonic() + self.ttl + GRACE
         if time.monotonic() < self.deadline:
             time.sleep(0.3)
             raise Fail(f"the lease {self.id} has not expired")
@@ -71,14 +94,14 @@ class Lease:
 
 # All sessions share these.
 leases: list[Lease] = []
-unexamined: list[Lease] = []  # Since the heal.
+unexamined: list[Lease] = []  # The leases that have not been examined since the heal.
 
 
 def use_any(gateway, random):
     """Takes a new or an old lease, may renew or revoke it, and examines its keys."""
     live = [lease for lease in leases if not lease.has_ended]
-    if len(live) < 3:
-        # The lease of the trial must not expire between two dumps.
+    if len(live) < LIVE_LEASES:
+        # Seedbed's smoke test of the client grants the first lease, which must not expire between two dumps.
         ttl = random.choice([1, 1, 2, 3]) if leases else FOREVER
         # Waiting is expensive, since idle members keep sending heartbeats.
         lease = Lease(gateway, ttl, is_awaited=ttl < FOREVER and random.random() < 0.3)
@@ -86,7 +109,8 @@ def use_any(gateway, random):
         unexamined.append(lease)
     else:
         lease = random.choice([*live, random.choice(leases)])
-    (step,) = random.choices(["renew", "revoke", "examine"], [4, 1, 4])
+
+    [step] = random.choices(["renew", "revoke", "examine"], [4, 1, 4])
     if step == "renew":
         lease.renew(gateway)
     elif step == "revoke":

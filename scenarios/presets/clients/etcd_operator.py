@@ -14,11 +14,16 @@ LOGIN = Guarantee("a request without a login is refused", needs=["dump"]) if USE
 
 INITIAL_KEYS = int(os.environ.get("INITIAL_KEYS", "0"))
 
-# The member that leaves and joins again.
+# By default, etcd refuses a transaction with more than 128 steps.
+PUTS_PER_TRANSACTION = 100
+
+# The peer URL of the member that leaves and joins again.
 REPLACED = "http://server-0:2380"
 
 
 class Operator(seedbed.Client):
+    """A connection, with the steps of the setup and the actions that ../etcd.toml calls."""
+
     def connect(self):
         self.gateway = Gateway()
         self.gateway.connect(self.host)
@@ -31,15 +36,18 @@ class Operator(seedbed.Client):
         return self.gateway.ask(path, **request)
 
     def prepare(self):
-        """Creates the initial keys, among those that the commands change, and the user."""
+        """Creates the user and the initial keys, which lie in the range that the operation `command` changes."""
         puts = [put(b"ca/%04d" % number, bytes(100)) for number in range(INITIAL_KEYS)]
-        for first in range(0, len(puts), 100):
-            self.ask("kv/txn", success=puts[first : first + 100])
+        for first in range(0, len(puts), PUTS_PER_TRANSACTION):
+            self.ask("kv/txn", success=puts[first : first + PUTS_PER_TRANSACTION])
         if USER:
             self.require_login()
 
     def require_login(self):
-        """etcd insists on a user `root`, and maintenance needs its role. An earlier attempt may have added them."""
+        """Enables authentication.
+
+        etcd insists on a user `root`, and maintenance needs its role. An earlier attempt may have added them.
+        """
         with contextlib.suppress(Refused):
             self.ask("auth/role/add", name="root")
         for user in ("root", USER):
@@ -57,6 +65,7 @@ class Operator(seedbed.Client):
             LOGIN.check(response is None, server=self.host)
 
     def load(self):
+        """Advances the log and the revision by a few writes."""
         for _ in range(10):
             self.ask("kv/put", key=b"ballast")
 
@@ -72,6 +81,7 @@ class Operator(seedbed.Client):
         pause = self.random.choice([0, 0, 0.3])
         if pause:
             self.gateway.shrink_buffer()
+
         parts = []
         for response in self.gateway.stream("maintenance/snapshot", {}):
             if not parts:
@@ -79,29 +89,36 @@ class Operator(seedbed.Client):
             parts.append(response.get("blob", b""))
         if not parts:
             raise Unknown("the stream has ended")
+
         checksum = parts.pop()
         BACKUPS.check(hashlib.sha256(b"".join(parts)).digest() == checksum, server=self.host)
 
     def move_leader(self):
-        """Only the leader accepts this request."""
+        """Transfers the leadership to a random member. Only the leader accepts this request."""
         leader = int(self.ask("maintenance/status").get("leader", 0))
         names = {member["ID"]: member.get("name") for member in self.ask("cluster/member/list")["members"]}
         if not names.get(leader):
             raise Fail("no leader is known")
+
         self.close()
         self.host = names[leader]
         self.connect()
         self.ask("maintenance/transfer-leadership", targetID=self.random.choice(list(names)))
 
+    # The steps that replace a member.
+
     def begin_replacement(self):
         """Succeeds at most once in a run, and only if the other members can go on without the replaced one."""
         if len(self.ask("cluster/member/list")["members"]) < 3:
             raise Fail("the cluster is too small")
+
         is_first = {"key": b"replaced", "target": "VERSION", "version": 0}
-        if not self.ask("kv/txn", compare=[is_first], success=[put(b"replaced", b"yes")]).get("succeeded"):
+        response = self.ask("kv/txn", compare=[is_first], success=[put(b"replaced", b"yes")])
+        if not response.get("succeeded"):
             raise Fail("the member has been replaced already")
 
     def replaced_member(self):
+        """The entry of `REPLACED` in the list of members, or `None` while it is not a member."""
         # A member answers the list from its own state, so a read first brings it up to date.
         self.ask("kv/range", key=b"replaced")
         members = self.ask("cluster/member/list")["members"]

@@ -1,4 +1,8 @@
-"""A reference for the key-value store of etcd, which computes the response to a request from the pairs before it."""
+"""A reference for the key-value store of etcd, which computes the response to a request from the pairs before it.
+
+etcd leaves the order of some results open. The functions therefore also take the server's actual response, `found`, and
+use it only to break ties. etcd_gateway.py describes the form of a pair.
+"""
 
 import operator
 
@@ -22,23 +26,28 @@ def without_headers(response):
 
 
 def field(pair, target):
+    """The field of a pair or a request that a target such as `MOD` names, or its default if it was omitted."""
     return pair.get(TARGETS[target], b"" if target == "VALUE" else 0)
 
 
 def is_within_bounds(request, pair):
-    return all(
-        request.get(f"min_{name}", 0) <= pair[name] <= (request.get(f"max_{name}") or LARGEST_INTEGER)
-        for name in ("create_revision", "mod_revision")
-    )
+    """Whether a pair passes the filters of a range, such as `min_mod_revision`. A bound of zero means none."""
+    for name in ("create_revision", "mod_revision"):
+        lowest = request.get(f"min_{name}", 0)
+        highest = request.get(f"max_{name}") or LARGEST_INTEGER
+        if not lowest <= pair[name] <= highest:
+            return False
+    return True
 
 
 def select(pairs, request, found):
-    """The response to a range. Where the order is not defined, it is that of the response `found`."""
+    """The expected response to a range request over some pairs."""
     covered = [pair for pair in pairs if covers(request, pair["key"])]
     if request.get("count_only"):
         return message(count=len(covered))
     selected = [pair for pair in covered if is_within_bounds(request, pair)]
 
+    # Begin with the server's order. The second sort is stable, and so keeps that order among equal pairs.
     positions = {pair["key"]: index for index, pair in enumerate(found.get("kvs", []))}
     selected.sort(key=lambda pair: positions.get(pair["key"], len(positions)))
     target = request.get("sort_target", "KEY")
@@ -53,29 +62,41 @@ def select(pairs, request, found):
 
 
 class Transaction:
-    """Applies requests to the pairs `before`, as the given revision. `snapshots` has the pairs of earlier ones."""
+    """Applies the steps of a transaction to a copy of the pairs. Each step returns its expected response."""
 
-    def __init__(self, before, revision, snapshots):
+    def __init__(self, before, revision, pairs_by_revision):
+        #: The list of the pairs before the transaction.
         self.before = before
+        #: The revision that the changes receive.
         self.revision = revision
-        self.snapshots = snapshots
+        #: The pairs of earlier revisions, for reads of the past.
+        self.pairs_by_revision = pairs_by_revision
+        #: The current pair of each key.
         self.pairs = {pair["key"]: pair for pair in before}
         #: The new value of each changed key, or `None` if it was deleted.
         self.changes = {}
 
     def holds(self, compare):
-        """All comparisons, also the nested ones, see the state before the transaction."""
+        """Whether a comparison is true. Even a nested comparison sees the state before the transaction."""
         target = compare["target"]
         covered = [pair for pair in self.before if covers(compare, pair["key"])]
-        if not covered and target == "VALUE":
-            return False
+        if not covered:
+            # A missing key has no value, and all its other fields count as zero.
+            if target == "VALUE":
+                return False
+            covered = [{}]
         relation = RELATIONS[compare["result"]]
-        return all(relation(field(pair, target), field(compare, target)) for pair in covered or [{}])
+        return all(relation(field(pair, target), field(compare, target)) for pair in covered)
 
     def txn(self, request, found):
         succeeded = all(map(self.holds, request["compare"]))
+        branch = request["success"] if succeeded else request["failure"]
+
         found_steps = iter(found.get("responses", []))
-        responses = [self.step(step, next(found_steps, {})) for step in request["success" if succeeded else "failure"]]
+        responses = []
+        for step in branch:
+            found_step = next(found_steps, {})
+            responses.append(self.step(step, found_step))
         return message(succeeded=succeeded, responses=responses)
 
     def step(self, step, found):
@@ -90,25 +111,31 @@ class Transaction:
                 return {"response_txn": self.txn(request, found.get("response_txn", {}))}
 
     def range(self, request, found):
-        at = request.get("revision")
-        return select(self.snapshots[at] if at else self.pairs.values(), request, found)
+        past_revision = request.get("revision")
+        pairs = self.pairs_by_revision[past_revision] if past_revision else self.pairs.values()
+        return select(pairs, request, found)
 
     def put(self, request):
         key = request["key"]
         old = self.pairs.get(key, {})
-        self.changes[key] = field(old if request.get("ignore_value") else request, "VALUE")
+        value = field(old if request.get("ignore_value") else request, "VALUE")
+        lease = field(old if request.get("ignore_lease") else request, "LEASE")
+
+        self.changes[key] = value
         self.pairs[key] = message(
             key=key,
             create_revision=old.get("create_revision", self.revision),
             mod_revision=self.revision,
             version=field(old, "VERSION") + 1,
-            value=self.changes[key],
-            lease=field(old if request.get("ignore_lease") else request, "LEASE"),
+            value=value,
+            lease=lease,
         )
-        return message(prev_kv=request.get("prev_kv") and old)
+        return message(prev_kv=old if request.get("prev_kv") else None)
 
     def delete_range(self, request):
-        keys = sorted(key for key in self.pairs if covers(request, key))
-        deleted = [self.pairs.pop(key) for key in keys]
-        self.changes |= dict.fromkeys(keys)
-        return message(deleted=len(deleted), prev_kvs=request.get("prev_kv") and deleted)
+        deleted = []
+        for key in sorted(self.pairs):
+            if covers(request, key):
+                deleted.append(self.pairs.pop(key))
+                self.changes[key] = None
+        return message(deleted=len(deleted), prev_kvs=deleted if request.get("prev_kv") else None)

@@ -15,10 +15,15 @@ pymysql = seedbed.driver("pymysql", debian="python3-pymysql", pypi="PyMySQL")
 LOGIN = {"user": os.environ.get("DB_USER", "user"), "password": os.environ.get("DB_PASSWORD", "").encode()}
 
 # The numbers of errors, from https://mariadb.com/kb/en/mariadb-error-code-reference/. The driver's begin at 2000.
-LOCK_TIMEOUT, NO_SUCH_INDEX = 1205, 1176
+LOCK_TIMEOUT = 1205
+NO_SUCH_INDEX = 1176
+# A row or a table has changed since the snapshot, or a wait for a lock has ended in a timeout or a deadlock.
 CONFLICTS = {1020, LOCK_TIMEOUT, 1213, 1412, 1614}
+# A unique key or a foreign key would be violated.
 VIOLATIONS = {1062, 1451, 1452}
+# The server is not ready or is shutting down, the statement was interrupted, or the connection has broken.
 OUTAGES = {0, 1047, 1053, 1152, *range(1158, 1162), 1180, 1317, 1927, 2003, 2006, 2013, 4031}
+# A table or an index is damaged, or is missing from the storage engine.
 CORRUPTIONS = {1033, 1034, 1696, 1712, 1877, 1932}
 
 DIALECT = {
@@ -30,14 +35,18 @@ DIALECT = {
 
 # The indexes of the entries, each with a condition that it serves. The last two come with the constraints.
 INDEXES = {
-    "plain": ("(tag)", "tag BETWEEN {0} AND {1}"),
-    "covering": ("(tag DESC, amount)", "tag IN ({0}, {1})"),
-    "prefix": ("(note(2))", "note >= '{0}'"),
-    "computed": ("(twice)", "twice BETWEEN 2 * {0} AND 2 * {1}"),
-    "PRIMARY": (None, "id >= {0}"),
-    "code": (None, "code >= {0}"),
+    "plain": sql.Index("(tag)", "tag BETWEEN {0} AND {1}"),
+    "covering": sql.Index("(tag DESC, amount)", "tag IN ({0}, {1})"),
+    "prefix": sql.Index("(note(2))", "note >= '{0}'"),
+    "computed": sql.Index("(twice)", "twice BETWEEN 2 * {0} AND 2 * {1}"),
+    "PRIMARY": sql.Index(None, "id >= {0}"),
+    "code": sql.Index(None, "code >= {0}"),
 }
 
+# The indexes that no constraint creates, and that can therefore be dropped.
+EXPLICIT_INDEXES = [name for name, index in INDEXES.items() if index.definition]
+
+# The values for the placeholders of `COMMANDS` with these names.
 POOLS = {
     "type": ["int", "bigint", "varchar(200)"],
     "format": ["COMPACT", "DYNAMIC", "REDUNDANT"],
@@ -46,6 +55,9 @@ POOLS = {
     "unique": ["", "UNIQUE"],
 }
 COLUMNS = "(id int AUTO_INCREMENT PRIMARY KEY, a int, b varchar(200))"
+
+# The statements of the operation `command`. `{t}` and `{u}` are two different tables, `{c}` is a column, and `{n}` and
+# `{few}` are numbers. A statement that is listed twice is twice as likely.
 COMMANDS = [
     f"CREATE TABLE {{t}} {COLUMNS} ROW_FORMAT = {{format}}",
     f"CREATE TABLE {{t}} {COLUMNS} PARTITION BY HASH (id) PARTITIONS 2",
@@ -55,7 +67,8 @@ COMMANDS = [
     "TRUNCATE {t}",
     "RENAME TABLE {t} TO {u}",
     "RENAME TABLE {t} TO spare, {u} TO {t}, spare TO {u}",
-    *["INSERT IGNORE INTO {t} (id, {c}) SELECT id + 1, tag FROM entries WHERE id < {n} * {few}"] * 2,
+    "INSERT IGNORE INTO {t} (id, {c}) SELECT id + 1, tag FROM entries WHERE id < {n} * {few}",
+    "INSERT IGNORE INTO {t} (id, {c}) SELECT id + 1, tag FROM entries WHERE id < {n} * {few}",
     "INSERT INTO {t} ({c}) VALUES ({n}), ({few})",
     "INSERT INTO {t} (id, {c}) VALUES ({n}, {few}) ON DUPLICATE KEY UPDATE {c} = {n}",
     "REPLACE INTO {t} SELECT * FROM {u}",
@@ -79,6 +92,8 @@ COMMANDS = [
 
 
 class MariaDb(sql.Client):
+    """`sql.Client` describes the attributes and methods that adapt it to a server."""
+
     errors = (pymysql.OperationalError, pymysql.InternalError)
     driver_error = pymysql.Error
     commit_prepared = "XA COMMIT '{}'"
@@ -86,18 +101,22 @@ class MariaDb(sql.Client):
     indexes = INDEXES
 
     def connect(self):
-        self.sockets.append(socket.create_connection((self.host, 3306)))
-        self.sockets[0].setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, True)
+        # The session keeps the socket, so that `close` can interrupt a request.
+        stream = socket.create_connection((self.host, 3306))
+        self.sockets.append(stream)
+        stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, True)
+
         matched_rows = pymysql.constants.CLIENT.FOUND_ROWS
         options = {"autocommit": True, "client_flag": matched_rows, "ssl_disabled": True, "defer_connect": True}
         connection = pymysql.connect(database="test", **LOGIN, **options)
-        connection.connect(self.sockets[0].dup())
+        connection.connect(stream.dup())
         self.cursor = connection.cursor()
+
         if self.isolation == "SNAPSHOT":
-            self.isolation = self.ask_for_snapshots()
+            self.isolation = self.enable_snapshot_isolation()
         self.run(f"SET SESSION TRANSACTION ISOLATION LEVEL {self.isolation}")
 
-    def ask_for_snapshots(self):
+    def enable_snapshot_isolation(self):
         """Returns the weakest level at which this server promises snapshot isolation."""
         try:
             self.run("SET SESSION innodb_snapshot_isolation = ON")
@@ -126,8 +145,10 @@ class MariaDb(sql.Client):
         self.run(f"XA START '{name}'" if name else "BEGIN")
 
     def roll_back(self, name):
-        for statement in [f"XA END '{name}'", f"XA ROLLBACK '{name}'"] if name else []:
-            self.attempt(statement)
+        if name:
+            # The server refuses these statements if it has already ended the transaction.
+            self.attempt(f"XA END '{name}'")
+            self.attempt(f"XA ROLLBACK '{name}'")
         self.run("ROLLBACK")
 
     def prepare(self, name):
@@ -140,7 +161,7 @@ class MariaDb(sql.Client):
     def create_schema(self):
         super().create_schema()
         self.run("ALTER TABLE entries ADD twice bigint AS (2 * tag) VIRTUAL")
-        indexes = [f"ADD INDEX {name} {columns}" for name, (columns, _) in INDEXES.items() if columns]
+        indexes = [f"ADD INDEX {name} {INDEXES[name].definition}" for name in EXPLICIT_INDEXES]
         self.run(f"ALTER TABLE entries {', '.join(indexes)}")
 
     def select(self, columns, where, index):
@@ -149,7 +170,7 @@ class MariaDb(sql.Client):
         return sorted(self.run(f"SELECT {columns} FROM entries {hint} WHERE {where}"), key=repr)
 
     def present_indexes(self):
-        """An interrupted action may have left one dropped."""
+        """The names of the indexes that exist. An interrupted `reindex` may have left one dropped."""
         present = {name for _, _, name, *_ in self.run("SHOW INDEX FROM entries")}
         return [name for name in self.indexes if name in present]
 
@@ -165,10 +186,13 @@ class MariaDb(sql.Client):
 
     def draw_command(self):
         """One of `COMMANDS`, with names and values from small pools."""
-        choose, draw = self.random.choice, self.random.randrange
         table, other = self.random.sample(["t0", "t1", "t2"], 2)
-        pools = {name: choose(pool) for name, pool in POOLS.items()}
-        return choose(COMMANDS).format(t=table, u=other, c=choose("abc"), n=draw(40), few=draw(1, 5), **pools)
+        values = {name: self.random.choice(pool) for name, pool in POOLS.items()}
+        template = self.random.choice(COMMANDS)
+        column = self.random.choice("abc")
+        number = self.random.randrange(40)
+        few = self.random.randrange(1, 5)
+        return template.format(t=table, u=other, c=column, n=number, few=few, **values)
 
     def command(self):
         """Runs a statement that needs no model. An error is an acceptable reply."""
@@ -177,24 +201,26 @@ class MariaDb(sql.Client):
     # The dump and the actions.
 
     def dump(self):
+        """Returns a line for the definition of each table, and for each row."""
         state = []
         for (table,) in self.run("SHOW TABLES"):
-            # The next number of a column may go back to one that was taken by no committed row.
-            words = self.run(f"SHOW CREATE TABLE {table}")[0][1].split()
-            state.append(" ".join(word for word in words if not word.startswith("AUTO_INCREMENT=")))
+            [(_, definition, *_)] = self.run(f"SHOW CREATE TABLE {table}")
+            # The counter is left out, since it may go back to a number that no committed row has taken.
+            state.append(" ".join(word for word in definition.split() if not word.startswith("AUTO_INCREMENT=")))
             state += [sql.shorten(f"{table}: {row}") for row in self.run(f"SELECT * FROM {table} USE INDEX ()")]
         return state
 
     def optimize(self):
         algorithm = self.random.choice(POOLS["algorithm"])
-        self.maintain(f"ALTER TABLE {self.random.choice(['lists', 'entries'])} FORCE, ALGORITHM = {algorithm}")
+        table = self.random.choice(["lists", "entries"])
+        self.maintain(f"ALTER TABLE {table} FORCE, ALGORITHM = {algorithm}")
 
     def reindex(self):
-        name = self.random.choice([name for name, (columns, _) in INDEXES.items() if columns])
-        self.attempt(f"DROP INDEX {name} ON entries")
-        # A fault may have interrupted an earlier action.
-        present = {row[2] for row in self.run("SHOW INDEX FROM entries")}
-        self.maintain(*(f"CREATE INDEX {it} ON entries {INDEXES[it][0]}" for it in INDEXES if it not in present))
+        """Drops an index, and creates all missing ones, since a fault may have interrupted an earlier call."""
+        self.attempt(f"DROP INDEX {self.random.choice(EXPLICIT_INDEXES)} ON entries")
+        present = self.present_indexes()
+        missing = [name for name in INDEXES if name not in present]
+        self.maintain(*(f"CREATE INDEX {name} ON entries {INDEXES[name].definition}" for name in missing))
 
     def flush(self):
         self.maintain("FLUSH LOGS")

@@ -9,12 +9,14 @@ import contextlib
 import functools
 import os
 import sys
+from collections import namedtuple
 
 import seedbed
 from seedbed import Fail, Guarantee, Unknown
 
 pymongo = seedbed.driver("pymongo", pypi="pymongo", debian="python3-pymongo")
-OperationFailure, ReadConcern = pymongo.errors.OperationFailure, pymongo.read_concern.ReadConcern
+OperationFailure = pymongo.errors.OperationFailure
+ReadConcern = pymongo.read_concern.ReadConcern
 
 CAUSAL = Guarantee("a causal session reads its writes, and never an older state", needs=["causal"])
 ONCE = Guarantee("a write that the driver retries takes effect once", needs=["causal"])
@@ -22,15 +24,25 @@ INDEXES = Guarantee("an index finds the same documents as a scan", needs=["looku
 UNIQUE = Guarantee("a unique index has no value twice", needs=["lookup"])
 CHANGES = Guarantee("a change stream delivers each change once, and in order", needs=["changes"])
 
-SERVERS, ELECTION = sys.argv[1].split(","), int(sys.argv[2])
-TIMING = {"electionTimeoutMillis": ELECTION, "heartbeatIntervalMillis": 200}
+SERVERS = sys.argv[1].split(",")
+ELECTION_TIMEOUT_MS = int(sys.argv[2])
+TIMING = {"electionTimeoutMillis": ELECTION_TIMEOUT_MS, "heartbeatIntervalMillis": 200}
 PASSWORD = os.environ.get("DB_PASSWORD")
 LOGIN = {"username": os.environ["DB_USER"], "password": PASSWORD} if PASSWORD else {}
 WRITE_CONCERN = os.environ.get("WRITE_CONCERN", "majority")
 
 SECONDARY = pymongo.ReadPreference.SECONDARY_PREFERRED
-ALREADY_INITIALIZED = 23
+ALREADY_INITIALIZED = 23  # An error code of `replSetInitiate`.
 PORT = 27017
+
+# How often the driver may run the body of a transaction.
+ATTEMPTS = 3
+
+# How many of its latest tokens a document of the operation `causal` keeps.
+KEPT_TOKENS = 20
+
+# A call of the driver, with its positional and its keyword arguments.
+Call = namedtuple("Call", ["method", "arguments", "options"])
 
 
 def members(names):
@@ -49,13 +61,23 @@ def shared_client(host=None):
     return pymongo.MongoClient(**topology, **timeouts, **LOGIN, w=concern, readConcernLevel="majority")
 
 
+def check_tokens(document, written, token):
+    """Checks a document that was read after a write had appended `token`, and had returned the document `written`."""
+    tokens = document["tokens"]
+    later_writes = document["count"] - written["count"]
+    if 0 <= later_writes < KEPT_TOKENS:
+        CAUSAL.check(tokens[-1 - later_writes] == token, written=written, found=document)
+    ONCE.check(len(set(tokens)) == len(tokens), found=document)
+
+
 class MongoDB(seedbed.Client):
     errors = (pymongo.errors.PyMongoError,)
 
     def connect(self):
         self.is_closed = False
-        self.cluster, self.member = shared_client(), shared_client(self.host)
-        # The driver soon abandons a deposed primary, so some sessions stay with theirs.
+        self.cluster = shared_client()
+        self.member = shared_client(self.host)
+        # The driver soon abandons a deposed primary. To test such a server too, some sessions connect to it directly.
         is_direct = not self.is_final and self.random.random() < 0.4 and self.member.is_primary
         self.client = self.member if is_direct else self.cluster
         self.db = self.client.test
@@ -64,7 +86,10 @@ class MongoDB(seedbed.Client):
         self.is_closed = True
 
     def configure(self, *command, **options):
-        """A connection that precedes the replica set never supports sessions, so this does not use a shared one."""
+        """Runs a command of the setup on a connection of its own.
+
+        A connection that is opened before the replica set exists never supports sessions, and so must not be shared.
+        """
         with pymongo.MongoClient(self.host, directConnection=True, **LOGIN) as client:
             client.admin.command(*command, **options)
 
@@ -80,14 +105,14 @@ class MongoDB(seedbed.Client):
                 raise
 
     def create(self):
-        """Before release 4.4, a transaction cannot create a collection."""
+        """Creates the collections, which a transaction cannot do before release 4.4."""
         for name in ("registers", "lists", "counters", "events"):
             with contextlib.suppress(pymongo.errors.CollectionInvalid):
                 self.db.create_collection(name)
         self.db.items.create_indexes([pymongo.IndexModel("tags"), pymongo.IndexModel("rank", unique=True)])
 
     def shorten_shutdown(self):
-        """Recent releases would wait for 15 seconds after SIGTERM. The others refuse the parameter."""
+        """Keeps recent releases from waiting for 15 seconds after SIGTERM. Older ones refuse the parameter."""
         with contextlib.suppress(OperationFailure):
             self.configure("setParameter", shutdownTimeoutMillisForSignaledShutdown=500)
 
@@ -95,14 +120,17 @@ class MongoDB(seedbed.Client):
 
     def read(self, key):
         registers = self.db.get_collection("registers", read_concern=ReadConcern("linearizable"))
-        return (registers.find_one({"_id": key}) or {}).get("value")
+        document = registers.find_one({"_id": key})
+        return document.get("value") if document else None
 
     def write(self, key, value):
         self.db.registers.update_one({"_id": key}, {"$set": {"value": value}}, upsert=True)
 
     def cas(self, key, old, value):
-        if self.db.registers.find_one_and_update({"_id": key, "value": old}, {"$set": {"value": value}}):
+        matched = self.db.registers.find_one_and_update({"_id": key, "value": old}, {"$set": {"value": value}})
+        if matched:
             return True
+        # The mismatch has changed nothing, so a linearizable read must confirm it.
         if self.read(key) == old:
             raise Unknown("the member was out of date")
         return False
@@ -110,21 +138,25 @@ class MongoDB(seedbed.Client):
     def delete(self, key):
         """First creates a missing document, without a value, so that there is something to delete."""
         self.db.registers.update_one({"_id": key}, {"$inc": {"deletions": 1}}, upsert=True)
-        if not self.db.registers.delete_one({"_id": key}).deleted_count:
+        result = self.db.registers.delete_one({"_id": key})
+        if not result.deleted_count:
             raise Unknown("another session has deleted the document")
 
     # The model `list-append`.
 
     def transaction(self, body):
-        """Lets the driver run and repeat a function of a session. It repeats only what has not been committed."""
-        attempts, may_be_committed = 0, False
+        """Returns the result of `body(session)` in a transaction. The driver calls it again after an abort."""
+        attempts = 0
+        may_be_committed = False
 
         def attempt(session):
             nonlocal attempts, may_be_committed
-            attempts, may_be_committed = attempts + 1, False
-            if self.is_closed or attempts > 3:
+            attempts += 1
+            may_be_committed = False
+            if self.is_closed or attempts > ATTEMPTS:
                 raise Fail("the transaction was aborted")
             result = body(session)
+            # The driver sends the commit as soon as this function returns.
             may_be_committed = True
             return result
 
@@ -132,42 +164,49 @@ class MongoDB(seedbed.Client):
             with self.client.start_session(causal_consistency=self.random.random() < 0.5) as session:
                 return session.with_transaction(attempt, ReadConcern("snapshot"), self.client.write_concern)
         except self.errors as error:
-            raise (Unknown if may_be_committed else Fail)(error) from error
+            if may_be_committed:
+                raise Unknown(error) from error
+            raise Fail(error) from error
 
     def txn(self, steps):
-        def perform(session, function, key, value):
-            if function == "append":
-                self.db.lists.update_one({"_id": key}, {"$push": {"values": value}}, upsert=True, session=session)
-                return value
-            return (self.db.lists.find_one({"_id": key}, session=session) or {}).get("values", [])
+        return self.transaction(lambda session: [self.step(session, *step) for step in steps])
 
-        return self.transaction(lambda session: [[*step[:2], perform(session, *step)] for step in steps])
+    def step(self, session, function, key, value):
+        if function == "append":
+            self.db.lists.update_one({"_id": key}, {"$push": {"values": value}}, upsert=True, session=session)
+            return [function, key, value]
+        document = self.db.lists.find_one({"_id": key}, session=session) or {}
+        return [function, key, document.get("values", [])]
 
     # The custom operations.
 
     def causal(self):
         """Appends to a document, and reads it from a secondary, and then from this member, which may lag further."""
-        where, token = {"_id": self.random.randrange(2)}, self.random.getrandbits(48)
-        change = {"$inc": {"count": 1}, "$push": {"tokens": {"$each": [token], "$slice": -20}}}
+        where = {"_id": self.random.randrange(2)}
+        token = self.random.getrandbits(48)
+        change = {"$inc": {"count": 1}, "$push": {"tokens": {"$each": [token], "$slice": -KEPT_TOKENS}}}
+
         counters = self.db.get_collection("counters", read_preference=SECONDARY)
         with self.client.start_session() as session, self.member.start_session() as follower:
             written = counters.find_one_and_update(where, change, upsert=True, return_document=True, session=session)
             first = counters.find_one(where, session=session)
+            # The second session takes over the causal position of the first.
             follower.advance_cluster_time(session.cluster_time)
             follower.advance_operation_time(session.operation_time)
             second = self.member.test.counters.find_one(where, session=follower)
+
         counts = [document["count"] if document else 0 for document in (written, first, second)]
         CAUSAL.check(counts == sorted(counts), counts=counts)
-        for document in filter(None, (first, second)):
-            tokens, later = document["tokens"], document["count"] - written["count"]
-            CAUSAL.check(not 0 <= later < 20 or tokens[-1 - later] == token, written=written, found=document)
-            ONCE.check(len(set(tokens)) == len(tokens), found=document)
+        for document in (first, second):
+            if document:
+                check_tokens(document, written, token)
         return counts
 
     def lookup(self):
         """Changes indexed fields, and reads one snapshot through an index and with a scan."""
         number = functools.partial(self.random.randrange, 8)
-        where, tags = {"_id": number()}, self.random.choice([number(), [number(), number()], []])
+        where = {"_id": number()}
+        tags = self.random.choice([number(), [number(), number()], []])
         with contextlib.suppress(pymongo.errors.DuplicateKeyError):
             if self.random.random() < 0.2:
                 self.db.items.delete_many({"tags": number()})
@@ -177,62 +216,83 @@ class MongoDB(seedbed.Client):
         field = self.random.choice(["tags", "rank"])
         query = {field: self.random.choice([number(), {"$gte": number()}, {"$in": [number(), number()]}])}
 
-        def find(session):
-            cursors = (self.db.items.find(query, session=session).hint([(way, 1)]) for way in (field, "$natural"))
-            return [sorted(cursor, key=lambda item: item["_id"]) for cursor in cursors]
+        def find_both_ways(session):
+            return self.find_items(session, query, field), self.find_items(session, query, "$natural")
 
-        indexed, scanned = self.transaction(find)
+        indexed, scanned = self.transaction(find_both_ways)
         INDEXES.check(indexed == scanned, query=query, indexed=indexed, scanned=scanned)
         UNIQUE.check(len({item["rank"] for item in scanned}) == len(scanned), scanned=scanned)
         return len(scanned)
 
+    def find_items(self, session, query, hint):
+        """Searches through the index of the field `hint`, or with a scan if that is `$natural`."""
+        cursor = self.db.items.find(query, session=session).hint([(hint, 1)])
+        return sorted(cursor, key=lambda item: item["_id"])
+
     def changes(self):
         """Inserts documents, and follows a change stream that begins before them. The driver resumes it."""
-        token, found = self.random.getrandbits(48), []
+        token = self.random.getrandbits(48)
         events = self.db.get_collection("events", read_preference=self.random.choice([None, SECONDARY]))
+        # This write only provides a time at which the stream can start.
         with self.client.start_session() as session:
             events.insert_one({}, session=session)
             start = session.operation_time
+
+        # The documents 0 and 1 are inserted before the stream is opened, and the document 2 afterwards.
         events.insert_many([{"token": token, "number": number} for number in range(2)])
+        found = []
         with events.watch([{"$match": {"fullDocument.token": token}}], start_at_operation_time=start) as stream:
             events.insert_one({"token": token, "number": 2})
             while 2 not in found:
                 if self.is_closed or not stream.alive:
                     raise Unknown("the stream has ended")
-                if change := stream.try_next():
+                change = stream.try_next()
+                if change:
                     found.append(change["fullDocument"]["number"])
         CHANGES.check(found == [0, 1, 2], found=found)
 
     def command(self):
-        """Sends any request that changes the state. It needs no model, and an error is an acceptable reply."""
-        choose, number = self.random.choice, functools.partial(self.random.randrange, 5)
-        (name, other), field = self.random.sample(["a", "b"], 2), choose("xy")
-        collection, value = self.db[name], choose([number(), [number(), number()], {"x": number()}, "text", None])
+        """Sends a random request that changes the state. It needs no model, and an error is an acceptable reply."""
+        name, other_name = self.random.sample(["a", "b"], 2)
+        call = self.draw_call(self.db[name], other_name)
+        try:
+            reply = call.method(*call.arguments, **call.options)
+        except pymongo.errors.WriteConcernError:
+            # Unlike other failures, this one leaves the outcome unknown.
+            raise
+        except OperationFailure as error:
+            reply = error
+        return f"{name}.{call.method.__name__} {call.arguments} {call.options}: {type(reply).__name__}"
+
+    def draw_call(self, collection, other_name):
+        """Draws a change of a collection. `other_name` is the target if the collection is renamed or copied."""
+        choose = self.random.choice
+        number = functools.partial(self.random.randrange, 5)
+
+        field = choose("xy")
+        value = choose([number(), [number(), number()], {"x": number()}, "text", None])
         operator = choose(["$set", "$unset", "$inc", "$mul", "$min", "$push", "$addToSet", "$pull"])
         change = choose([{operator: {field: value}}, {"$currentDate": {field: True}}, {"$rename": {"x": "y"}}])
         where = choose([{"_id": number()}, {field: {"$gte": number()}}, {}])
         index = choose([{}, {"unique": True}, {"sparse": True}, {"partialFilterExpression": {field: {"$gt": 1}}}])
-        method, arguments, options = choose(
-            [
-                *[(collection.insert_many, [[{"_id": number(), field: value} for _ in "12"]], {"ordered": False})] * 3,
-                *[(collection.update_many, [where, change], {"upsert": True})] * 3,
-                (collection.update_one, [where, [{"$set": {field: {"$ifNull": ["$y", "$$NOW"]}}}]], {}),
-                (collection.replace_one, [where, {field: value}], {}),
-                (collection.delete_many, [where], {}),
-                (collection.create_index, [field], index),
-                (collection.drop_index, [f"{field}_1"], {}),
-                (collection.rename, [other], {"dropTarget": True}),
-                (collection.aggregate, [[{"$match": where}, {choose(["$out", "$merge"]): other}]], {}),
-                (collection.drop, [], {}),
-            ]
-        )
-        try:
-            reply = method(*arguments, **options)
-        except pymongo.errors.WriteConcernError:
-            raise
-        except OperationFailure as error:
-            reply = error
-        return f"{name}.{method.__name__} {arguments} {options}: {type(reply).__name__}"
+        documents = [{"_id": number(), field: value} for _ in range(2)]
+        update_pipeline = [{"$set": {field: {"$ifNull": ["$y", "$$NOW"]}}}]
+        copy_pipeline = [{"$match": where}, {choose(["$out", "$merge"]): other_name}]
+
+        # A call that is listed several times is that much more likely.
+        calls = 3 * [Call(collection.insert_many, [documents], {"ordered": False})]
+        calls += 3 * [Call(collection.update_many, [where, change], {"upsert": True})]
+        calls += [
+            Call(collection.update_one, [where, update_pipeline], {}),
+            Call(collection.replace_one, [where, {field: value}], {}),
+            Call(collection.delete_many, [where], {}),
+            Call(collection.create_index, [field], index),
+            Call(collection.drop_index, [f"{field}_1"], {}),
+            Call(collection.rename, [other_name], {"dropTarget": True}),
+            Call(collection.aggregate, [copy_pipeline], {}),
+            Call(collection.drop, [], {}),
+        ]
+        return choose(calls)
 
     # The dump and the actions.
 
@@ -268,7 +328,7 @@ class MongoDB(seedbed.Client):
         self.reconfigure(SERVERS)
 
     def reconfigure(self, names):
-        """Always writes a new version, so that a delayed request of an earlier attempt is refused."""
+        """Sets the members. It always writes a new version, so that a delayed earlier attempt is refused."""
         config = self.cluster.admin.command("replSetGetConfig")["config"]
         if self.is_closed:
             raise Fail("the attempt has been given up")

@@ -1,4 +1,9 @@
-"""Tables of PostgreSQL whose columns, indexes and statements are drawn, and the checks of them, which need no model."""
+"""Checks PostgreSQL on tables with random columns, indexes and statements.
+
+The checks need no model of the data, since they compare the server with itself: a query under two plans, the rows with
+their constraints, and a table before and after a reorganization. A *plan* is here a list of `SET LOCAL` statements that
+steer the planner. Texts with `$name` or `{A|B}` are templates in the notation of postgres_grammar.py.
+"""
 
 import contextlib
 import re
@@ -12,15 +17,25 @@ CONSTRAINTS = Guarantee("all rows satisfy the validated constraints", needs=["qu
 UNCHANGED = Guarantee("a rollback or a reorganization leaves the rows as they were", needs=["reorganize"])
 
 TABLES = ["t0", "t1"]
-SIZES = [3, 60, 60, 200, 200, 600, 2500]
+SIZES = [3, 60, 60, 200, 200, 600, 2500]  # The choices for the highest id of a new table.
 QUERIES_PER_PLAN = 6
 FEATURE_NOT_SUPPORTED = "0A000"
 
+# The names and types of the random columns of a table. Only these columns have names of one letter.
 COLUMNS = """
 SELECT attname, typname FROM pg_attribute JOIN pg_type ON pg_type.oid = atttypid
 WHERE attrelid = to_regclass('{table}') AND length(attname) = 1 ORDER BY attnum"""
 
-# For each constraint of a table, the end of a query for the rows that violate it.
+# Generates a *search* for each constraint of a table and its partitions. `SELECT id FROM <search>` finds the rows that
+# violate the constraint. For example, the search for `a NOT NULL` is `ONLY t0 WHERE num_nulls(a) > 0`.
+#
+# The four parts of the union cover, in this order:
+# - CHECK constraints ('c'), foreign keys ('f'), and primary and unique keys ('p' and 'u');
+# - NOT NULL columns;
+# - the generated column `twice`;
+# - the bounds of the partitions.
+#
+# `coalesce` hides a condition from the planner, which might otherwise conclude from the constraint that no row matches.
 VIOLATIONS = """
 WITH family AS (
   SELECT oid, relispartition, concat(CASE relkind WHEN 'r' THEN 'ONLY ' END, relname) AS name FROM pg_class
@@ -47,6 +62,7 @@ FROM family WHERE relispartition"""
 
 def without_shortcuts(query):
     """Hides the conditions from the planner, which then evaluates them for each row of each partition."""
+    # The rule `where` puts this comment before the parenthesis of each condition.
     return query.replace("/*filter*/", "coalesce")
 
 
@@ -56,14 +72,14 @@ def digest(query):
 
 
 def abbreviate(statement):
-    """Leaves the middle out of long values, for a report."""
+    """Replaces each long run of one character by its length, for a report."""
     return re.sub(r"(\w)\1{40,}", lambda run: f"{run[1]}...({len(run[0])} times)", statement)
 
 
 class DrawnTables:
-    """The part of the client that has the operations `command`, `query` and `reorganize`."""
+    """The operations `command`, `query` and `reorganize`, as a mixin for `postgres_client.Postgres`."""
 
-    def describe(self, table):
+    def load_grammar(self, table):
         """The grammar for the present columns of a table, or `None` if it has none."""
         columns = dict(self.run(COLUMNS.format(table=table)))
         return self.grammar(table, columns) if columns else None
@@ -73,10 +89,13 @@ class DrawnTables:
         return [name for (name,) in self.run(f"SELECT relname FROM pg_class WHERE relname IN ({names}) ORDER BY 1")]
 
     def provide_table(self):
-        """Returns the grammar for any table. The setup creates none, so that each run has other types and indexes."""
+        """Returns the grammar for a random table, which is created if it is missing.
+
+        The setup creates no table, so that each run has other types and indexes.
+        """
         present = self.present_tables() if self.is_final else []
         table = self.random.choice(present or TABLES)
-        return self.describe(table) or self.create_table(table)
+        return self.load_grammar(table) or self.create_table(table)
 
     def create_table(self, table):
         grammar = self.grammar(table, {name: self.random.choice(list(TYPES)) for name in "abc"})
@@ -84,15 +103,19 @@ class DrawnTables:
         # Some indexes are built from the rows, and the others receive them one by one.
         steps.append(grammar.draw(f"$insert generate_series(0, {self.random.choice(SIZES)}) n"))
         self.random.shuffle(steps)
-        self.attempt("; ".join([grammar.draw("DROP TABLE IF EXISTS $t CASCADE; $create"), *steps]))
+
+        creation = grammar.draw("DROP TABLE IF EXISTS $t CASCADE; $create")
+        self.attempt("; ".join([creation, *steps]))
         return grammar
 
     def command(self):
         """Runs statements that need no model. An error is an acceptable reply."""
-        account = self.attempt(self.provide_table().draw("$command"))
+        statements = self.provide_table().draw("$command")
+        outcome = self.attempt(statements)
+        # An error after a BEGIN leaves the transaction open.
         if self.cursor.connection.get_transaction_status():
             self.run("ROLLBACK")
-        return abbreviate(account)
+        return abbreviate(outcome)
 
     @contextlib.contextmanager
     def locking(self, tables, mode):
@@ -112,12 +135,16 @@ class DrawnTables:
             if not tables:
                 raise Fail("the table has been dropped, or has not reached the standby")
             with self.locking(tables, "ACCESS SHARE"):
-                for grammar in filter(None, map(self.describe, tables)):
+                for table in tables:
+                    grammar = self.load_grammar(table)
+                    if grammar is None:
+                        continue
                     self.check_constraints(grammar, tables)
                     self.check_plans(grammar)
         return f"queried {', '.join(tables)}"
 
-    def under_plan(self, plan, query):
+    def run_with_plan(self, plan, query):
+        """Returns the rows of a query under a plan. A savepoint undoes the plan's settings afterwards."""
         try:
             rows = self.run(f"SAVEPOINT plan; {plan}; {query}")
         except sql.Rejected as error:
@@ -129,12 +156,15 @@ class DrawnTables:
         return rows
 
     def check_plans(self, grammar):
+        """Compares the results of random queries under a random plan with those of sequential scans."""
         queries = [grammar.draw("$query") for _ in range(QUERIES_PER_PLAN)]
         plan = grammar.draw("$plan")
+
         # One statement for all queries saves round trips, which cost more than the queries do.
         batch = f"SELECT {', '.join(map(digest, queries))}"
-        [expected] = self.under_plan(grammar.draw("$plain_plan"), without_shortcuts(batch))
-        [found] = self.under_plan(plan, batch)
+        [expected] = self.run_with_plan(grammar.draw("$plain_plan"), without_shortcuts(batch))
+        [found] = self.run_with_plan(plan, batch)
+
         for query, wanted, got in zip(queries, expected, found, strict=True):
             evidence = {} if got == wanted else self.investigate(grammar, plan, query)
             PLANS.check(got == wanted, expected=wanted, found=got, **evidence)
@@ -142,21 +172,26 @@ class DrawnTables:
     def investigate(self, grammar, plan, query):
         """The details of a query whose result depends on its plan."""
         rows = f"SELECT left(result::text, 60) FROM ({query}) result"
-        expected = self.under_plan(grammar.draw("$plain_plan"), without_shortcuts(rows))
-        found = self.under_plan(plan, rows)
-        steps = [line.strip()[:150] for (line,) in self.under_plan(plan, f"EXPLAIN (COSTS off) {query}")]
+        expected = self.run_with_plan(grammar.draw("$plain_plan"), without_shortcuts(rows))
+        found = self.run_with_plan(plan, rows)
+
+        steps = [line.strip()[:150] for (line,) in self.run_with_plan(plan, f"EXPLAIN (COSTS off) {query}")]
         indexes = self.run("SELECT indexname, indexdef FROM pg_indexes WHERE schemaname = 'public'")
         used = [definition for name, definition in indexes if name in " ".join(steps).split()]
         return {"query": abbreviate(query), "plan": steps, "indexes": used, **sql.difference(expected, found)}
 
     def check_constraints(self, grammar, locked):
+        """Searches for rows that violate a constraint. `locked` lists the tables that the transaction has locked."""
         # A foreign key may refer to a table that was created just before the snapshot, and so is not locked.
         unlocked = tuple(set(TABLES) - set(locked))
-        searches = [it for (it,) in self.run(VIOLATIONS.format(table=grammar.table)) if not it.endswith(unlocked)]
+        rows = self.run(VIOLATIONS.format(table=grammar.table))
+        # The search for a foreign key ends with the name of the table to which it refers.
+        searches = [search for (search,) in rows if not search.endswith(unlocked)]
         if not searches:
             return
+
         batch = ", ".join(f"ARRAY(SELECT id FROM {search} LIMIT 10)" for search in searches)
-        [results] = self.under_plan(grammar.draw("$plain_plan"), f"SELECT {batch}")
+        [results] = self.run_with_plan(grammar.draw("$plain_plan"), f"SELECT {batch}")
         for search, ids in zip(searches, results, strict=True):
             CONSTRAINTS.check(not ids, search=search, ids=ids)
 
@@ -165,9 +200,11 @@ class DrawnTables:
         grammar = self.provide_table()
         statements = grammar.draw("{$reorganization|$reorganization|$*statement; $*write; ROLLBACK TO before}")
         contents = f"SELECT {digest(f'TABLE {grammar.table}')}"
+
         with self.locking([grammar.table], "ACCESS EXCLUSIVE"):
             if dict(self.run(COLUMNS.format(table=grammar.table))) != grammar.columns:
                 return "the columns have changed"
+
             before = self.run(f"SAVEPOINT before; {contents}")
             try:
                 self.run(f"{statements}; SET CONSTRAINTS ALL IMMEDIATE")

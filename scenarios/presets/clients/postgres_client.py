@@ -2,6 +2,8 @@
 
 If the environment has `STANDBY`, that server is a synchronous standby, which may be promoted. `BALLAST` is a
 number of further rows for the tables of sql.py. The driver takes the login from `PGUSER` and `PGPASSWORD`.
+
+Statements with `$name` or `{A|B}` are templates in the notation of postgres_grammar.py, which `Postgres.draw` expands.
 """
 
 import contextlib
@@ -25,17 +27,24 @@ BALLAST = int(os.environ.get("BALLAST", "0"))
 
 DIALECT = {"text": "text", "serial": "serial", "share": "FOR SHARE", "upsert": "ON CONFLICT (k) DO UPDATE SET"}
 
-# The indexes of the entries, each with a condition that only it serves. The others come with the constraints.
+# The indexes of the entries, each with a condition that only it serves. The last two come with the constraints.
 INDEXES = {
-    "btree": ("(tag $order) $btree_options", "tag BETWEEN {0} AND {1}"),
-    "partial": ("((tag + 1), id) {|@11 INCLUDE (amount)} WHERE id % 3 >= 0", "tag + 1 = {0} + 1 AND id % 3 >= 0"),
-    "hash": ("USING hash ((tag + 2)) $fill", "tag + 2 = {0} + 2"),
-    "brin": ("USING brin ((tag + 3) {|@14 $brin_class}) $brin_options", "tag + 3 BETWEEN {0} + 3 AND {1} + 3"),
-    "gin": ("USING gin ((ARRAY[tag])) $gin_options", "ARRAY[tag] && ARRAY[{0}, {1}]"),
-    "gist": ("USING gist (int4range(tag, tag + 1)) $fill", "int4range(tag, tag + 1) && int4range({0}, {1} + 1)"),
-    "primary": (None, "id >= {0}"),
-    "unique": (None, "code >= {0}"),
+    "btree": sql.Index("(tag $order) $btree_options", "tag BETWEEN {0} AND {1}"),
+    "partial": sql.Index(
+        "((tag + 1), id) {|@11 INCLUDE (amount)} WHERE id % 3 >= 0", "tag + 1 = {0} + 1 AND id % 3 >= 0"
+    ),
+    "hash": sql.Index("USING hash ((tag + 2)) $fill", "tag + 2 = {0} + 2"),
+    "brin": sql.Index("USING brin ((tag + 3) {|@14 $brin_class}) $brin_options", "tag + 3 BETWEEN {0} + 3 AND {1} + 3"),
+    "gin": sql.Index("USING gin ((ARRAY[tag])) $gin_options", "ARRAY[tag] && ARRAY[{0}, {1}]"),
+    "gist": sql.Index(
+        "USING gist (int4range(tag, tag + 1)) $fill", "int4range(tag, tag + 1) && int4range({0}, {1} + 1)"
+    ),
+    "primary": sql.Index(None, "id >= {0}"),
+    "unique": sql.Index(None, "code >= {0}"),
 }
+
+# The indexes that no constraint creates, and that can therefore be dropped.
+EXPLICIT_INDEXES = [name for name, index in INDEXES.items() if index.definition]
 
 # Further changes that keep the sum of the entries, in the notation of the grammar.
 CHANGES = [
@@ -45,12 +54,23 @@ CHANGES = [
     "INSERT INTO entries (id, tag, amount) VALUES ($n, 0, 0) ON CONFLICT (id) DO {NOTHING|UPDATE SET tag = 1}",
 ]
 
+# Error codes and their classes, from https://www.postgresql.org/docs/current/errcodes-appendix.html.
+LOCK_NOT_AVAILABLE = "55P03"
+UNDEFINED_FILE = "58P01"
+CONFLICTS = ("40001", "40P01", LOCK_NOT_AVAILABLE)  # A serialization failure, a deadlock or a lock timeout.
+CORRUPTIONS = ("XX001", "XX002")  # Damaged data or a damaged index.
+OUTAGE_CLASSES = ("08", "53", "57")  # A broken connection, a lack of resources, or an intervention such as a shutdown.
+VIOLATION_CLASS = "23"
+
+# The FROM and WHERE clauses of a query for the indexes that the extension amcheck can check.
 CHECKABLE_INDEXES = """
 pg_index JOIN pg_class ON pg_class.oid = indexrelid JOIN pg_am ON pg_am.oid = relam
 WHERE relnamespace = 'public'::regnamespace AND amname = 'btree' AND relkind = 'i' AND indisvalid"""
 
 
 class Postgres(DrawnTables, sql.Client):
+    """`sql.Client` describes the attributes and methods that adapt it to a server."""
+
     errors = (psycopg2.OperationalError,)
     driver_error = psycopg2.Error
     may_autocommit = not STANDBY
@@ -59,6 +79,7 @@ class Postgres(DrawnTables, sql.Client):
     indexes = INDEXES
 
     def connect(self):
+        #: The cursor on the standby, which `on_standby` opens on demand.
         self.standby = None
         if STANDBY in (None, self.host):
             self.cursor = self.open(host=self.host)
@@ -68,6 +89,7 @@ class Postgres(DrawnTables, sql.Client):
         self.release = self.cursor.connection.server_version // 10000
 
     def open(self, **address):
+        """Opens a connection, and returns its cursor."""
         level = sql.ISOLATION.replace(" ", r"\ ")
         options = f"-c default_transaction_isolation={level}" if not STANDBY else ""
         plain = {"sslmode": "disable", "gssencmode": "disable", "client_encoding": "UTF8"}
@@ -83,25 +105,28 @@ class Postgres(DrawnTables, sql.Client):
         return self.grammar(table).draw(text)
 
     def is_corruption(self, error):
-        has_lost_a_file = error.pgcode == "58P01" and '"base/' in str(error)
-        return has_lost_a_file or error.pgcode in ("XX001", "XX002")
+        has_lost_a_file = error.pgcode == UNDEFINED_FILE and '"base/' in str(error)
+        return has_lost_a_file or error.pgcode in CORRUPTIONS
 
     def classify(self, error):
-        """See https://www.postgresql.org/docs/current/errcodes-appendix.html."""
-        code = error.pgcode or "08"
-        if self.cursor.connection.closed or code.startswith(("08", "53", "57")):
+        code = error.pgcode
+        # An error without a code comes from the driver, and not from the server.
+        if self.cursor.connection.closed or not code or code.startswith(OUTAGE_CLASSES):
             return Unknown
-        if code == "55P03":
+        if code == LOCK_NOT_AVAILABLE:
             # The lock may be that of an abandoned transaction.
             self.has_recovered = False
-        if code in ("40001", "40P01", "55P03"):
+        if code in CONFLICTS:
             return sql.Conflict
-        return sql.Violation if code.startswith("23") else sql.Rejected
+        return sql.Violation if code.startswith(VIOLATION_CLASS) else sql.Rejected
 
     def begin(self, level, name):
-        # The message makes a reader's commit wait for the standby too, so a deposed primary completes no transaction.
-        fence = "; SELECT pg_logical_emit_message(true, '', '')" if STANDBY and self.cursor is not self.standby else ""
-        self.run(f"BEGIN ISOLATION LEVEL {level}{fence}")
+        statement = f"BEGIN ISOLATION LEVEL {level}"
+        if STANDBY and self.cursor is not self.standby:
+            # A record in the WAL makes even a reader's commit wait for the standby, so that a deposed primary
+            # completes no transaction.
+            statement += "; SELECT pg_logical_emit_message(true, '', '')"
+        self.run(statement)
 
     def roll_back(self, name):
         self.run("ROLLBACK")
@@ -124,13 +149,12 @@ class Postgres(DrawnTables, sql.Client):
         numbers = f"generate_series(1, {BALLAST}) n"
         self.run(f"INSERT INTO lists SELECT to_hex(n), to_hex(n), repeat('-', 100) FROM {numbers}")
         self.run(f"INSERT INTO entries (id, tag, amount) SELECT -n, n % {sql.ROWS}, 0 FROM {numbers}")
-        for name, (definition, _) in INDEXES.items():
-            if definition:
-                self.run(self.draw(f"CREATE INDEX entries_{name} ON entries {definition}"))
+        for name in EXPLICIT_INDEXES:
+            self.run(self.draw(f"CREATE INDEX entries_{name} ON entries {INDEXES[name].definition}"))
         postgres_dump.learn_catalogs(self)
 
     def update(self, table, change, where):
-        """Each form has its own way to follow a row that another transaction has changed."""
+        """Updates rows with one of several statements, which differ in how they follow a concurrent change of a row."""
         forms = [
             f"UPDATE {table} SET {change} WHERE {where}",
             f"UPDATE {table} SET {change} FROM generate_series(1, 2) n WHERE {where} AND n = 2",
@@ -146,8 +170,8 @@ class Postgres(DrawnTables, sql.Client):
 
     def select(self, columns, where, index):
         """Reads entries through an index, or without any. The condition determines which index that is."""
-        plain = bool(index) and self.random.random() < 0.5
-        plans = {"seqscan": not index, "bitmapscan": bool(index), "indexscan": plain}
+        allows_index_scan = bool(index) and self.random.random() < 0.5
+        plans = {"seqscan": not index, "bitmapscan": bool(index), "indexscan": allows_index_scan}
         settings = "".join(f"SET LOCAL enable_{plan} = {is_on}; " for plan, is_on in plans.items())
         return sorted(self.run(f"{settings}SELECT {columns} FROM entries WHERE {where}"), key=repr)
 
@@ -164,16 +188,20 @@ class Postgres(DrawnTables, sql.Client):
         restriction = f"AND indrelid = '{table}'::regclass" if table else ""
         # An index may vanish meanwhile.
         with contextlib.suppress(sql.Rejected, sql.Conflict):
-            self.run(f"SELECT bt_index_check({arguments}) FROM {CHECKABLE_INDEXES} {restriction}")
-            # The function reports corruption with an error.
-            sql.INTACT.check(True)
+            # The function reports corruption with an error, which `run` turns into a violation.
+            checked = self.run(f"SELECT bt_index_check({arguments}) FROM {CHECKABLE_INDEXES} {restriction}")
+            if checked:
+                sql.INTACT.check(True)
 
     @contextlib.contextmanager
     def on_standby(self):
-        self.standby = self.standby or self.open(host=STANDBY)
-        usual, self.cursor = self.cursor, self.standby
+        """Sends the statements of a block to the standby. An exception needs no cleanup, as it ends this client."""
+        if self.standby is None:
+            self.standby = self.open(host=STANDBY)
+        usual_cursor = self.cursor
+        self.cursor = self.standby
         yield
-        self.cursor = usual
+        self.cursor = usual_cursor
 
     def on_any_server(self):
         return self.on_standby() if STANDBY and self.random.random() < 0.5 else contextlib.nullcontext()
@@ -184,37 +212,46 @@ class Postgres(DrawnTables, sql.Client):
 
     def browse(self):
         """Reads entries slowly through a cursor, while other sessions change them and remove their old versions."""
-        _, condition = self.random.choice(list(INDEXES.values()))
-        where = condition.format(self.random.randrange(3), sql.TAGS)
+        index = self.random.choice(list(INDEXES.values()))
+        where = index.condition.format(self.random.randrange(3), sql.TAGS)
         query = self.draw(f"SELECT {{id|tag|1|id, amount, md5(note)}} FROM entries WHERE {where}")
         cursor = self.draw("{NO SCROLL|SCROLL} CURSOR {WITH|WITHOUT} HOLD")
         plan = self.draw("$plan")
+
         with self.on_any_server():
             self.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
-            # This leaves no lock, so the table may be rewritten under the snapshot.
-            expected = self.under_plan(self.draw("$plain_plan"), query)
+            # This query leaves no lock, so the table may be rewritten under the snapshot.
+            expected = self.run_with_plan(self.draw("$plain_plan"), query)
             self.linger()
-            found = self.run(self.draw(f"{plan}; DECLARE slow {cursor} FOR {query}; FETCH {{1|5|50}} slow"))
-            if cursor.endswith("WITH HOLD"):
-                self.run("COMMIT; BEGIN")
-            self.linger()
-            found += self.run("FETCH ALL slow")
-            results = {"forward": found}
-            if cursor.startswith("SCROLL"):
-                results["backward"] = self.run("FETCH BACKWARD ALL slow")
+            results = self.fetch_slowly(plan, cursor, query)
             self.run("CLOSE slow; COMMIT")
+
         for direction, rows in results.items():
             wrong = sql.difference(expected, rows)
             CURSORS.check(not any(wrong.values()), query=query, cursor=cursor, plan=plan, direction=direction, **wrong)
         return f"{cursor} FOR {query}"
 
+    def fetch_slowly(self, plan, cursor, query):
+        """Declares the cursor `slow`, and returns its rows for each direction in which it can be read."""
+        first_rows = self.run(self.draw(f"{plan}; DECLARE slow {cursor} FOR {query}; FETCH {{1|5|50}} slow"))
+        if cursor.endswith("WITH HOLD"):
+            self.run("COMMIT; BEGIN")
+        self.linger()
+
+        results = {"forward": first_rows + self.run("FETCH ALL slow")}
+        if cursor.startswith("SCROLL"):
+            results["backward"] = self.run("FETCH BACKWARD ALL slow")
+        return results
+
     def linger(self):
+        """Gives other sessions and actions time to change the table."""
         if not self.is_final:
             time.sleep(self.random.choice([0, 0.01, 0.05, 0.4]))
 
     # The dump and the actions.
 
     def dump(self):
+        """Returns the state of this server, or `None` if it is a primary whose standby has been promoted."""
         if STANDBY not in (None, self.host):
             with self.on_standby():
                 if self.run("SELECT pg_is_in_recovery()") == [(False,)]:
@@ -223,7 +260,10 @@ class Postgres(DrawnTables, sql.Client):
         return postgres_dump.dump(self)
 
     def maintain_table(self, *statements, table=None):
-        """Checks the indexes at once, since the next action may build them again, and so hide any damage."""
+        """Expands and runs the statements of an action, by default for a random table.
+
+        The indexes are checked at once, since the next action may build them again, and so hide any damage.
+        """
         table = table or self.random.choice(["lists", "entries"])
         self.maintain(*(self.draw(statement, table) for statement in statements))
         self.check_btrees(table)
@@ -248,10 +288,11 @@ class Postgres(DrawnTables, sql.Client):
         if self.random.random() < 0.5:
             self.maintain_table("REINDEX TABLE $concurrently $t")
             return
-        name = self.random.choice([name for name, (definition, _) in INDEXES.items() if definition])
+        name = self.random.choice(EXPLICIT_INDEXES)
         how = self.random.choice(["", "CONCURRENTLY", "CONCURRENTLY"])
         drop = f"DROP INDEX {how} IF EXISTS entries_{name}"
-        self.maintain_table(drop, f"CREATE INDEX {how} entries_{name} ON entries {INDEXES[name][0]}", table="entries")
+        create = f"CREATE INDEX {how} entries_{name} ON entries {INDEXES[name].definition}"
+        self.maintain_table(drop, create, table="entries")
 
 
 seedbed.serve(Postgres)

@@ -4,6 +4,8 @@
 @12 A      an alternative that needs release 12
 $name      a rule, or a method of `Grammar`
 $*name     the same for a newly drawn column; otherwise, all parts of a statement concern the same one
+
+For example, `DELETE FROM $t {|WHERE $c = $edge}` may become `DELETE FROM t0 WHERE b = 'NaN'`.
 """
 
 import re
@@ -17,8 +19,10 @@ REFERENCE = re.compile(r"\$(?P<redraw>\*?)(?P<name>[a-z_]+)")
 
 
 class Grammar:
+    """Expands templates for one table, and for one of its columns, which is chosen at random."""
+
     def __init__(self, random, release, table, columns=None):
-        """`columns` has the name of the type of each column, less those that all tables have."""
+        """`columns` maps the names of the table's random columns to their types. `release` is the major version."""
         self.random = random
         self.release = release
         self.table = table
@@ -26,26 +30,37 @@ class Grammar:
         self.column = random.choice(list(self.columns))
 
     def draw(self, text):
-        """Expands a text for any column."""
+        """Expands a template for a newly drawn column."""
         grammar = Grammar(self.random, self.release, self.table, self.columns)
         return grammar.expand(text).strip()
 
     def expand(self, text):
+        """Expands a template for the current column: first the choices, from the inside out, then the references."""
         while "{" in text:
             text = INNERMOST_CHOICE.sub(lambda choice: self.choose(choice[1].split("|")), text)
         return REFERENCE.sub(self.resolve, " ".join(text.split()))
 
     def choose(self, alternatives):
-        parsed = map(ALTERNATIVE.match, alternatives)
-        return self.random.choice([it["text"] for it in parsed if int(it["release"] or 0) <= self.release])
+        """Draws one of the alternatives that the release supports."""
+        supported = []
+        for alternative in alternatives:
+            parsed = ALTERNATIVE.match(alternative)
+            if int(parsed["release"] or 0) <= self.release:
+                supported.append(parsed["text"])
+        return self.random.choice(supported)
 
     def resolve(self, reference):
+        """Returns the expansion of a match of `REFERENCE`."""
         name = reference["name"]
         if reference["redraw"]:
             return self.draw(f"${name}")
         if name in RULES:
-            return self.expand(self.choose(line.strip() for line in RULES[name].strip().splitlines()))
-        return str(getattr(self, name)())
+            alternatives = [line.strip() for line in RULES[name].strip().splitlines()]
+            return self.expand(self.choose(alternatives))
+        method = getattr(self, name)
+        return str(method())
+
+    # The methods that templates refer to, as in `$t`. The most frequent ones have short names.
 
     def t(self):
         return self.table
@@ -54,7 +69,7 @@ class Grammar:
         return self.column
 
     def n(self):
-        """A number of which small ones are likelier, so that statements meet."""
+        """A number below 200. Small ones are likelier, so that statements often concern the same rows."""
         return int(200 * self.random.random() ** 3)
 
     def type(self):
@@ -64,26 +79,32 @@ class Grammar:
         return self.random.choice(list(TYPES))
 
     def edge(self):
+        """A literal for an edge case of the column's type."""
         return f"'{self.random.choice(TYPES[self.type()].edges)}'"
 
     def ordinary(self):
-        return self.series_of(str(self.n()))
+        """An expression for an ordinary value of the column's type."""
+        return self.value_from_integer(str(self.n()))
 
     def series(self):
-        """Values for the rows `n`, which ascend, descend, repeat or are scattered."""
-        return self.series_of(self.expand("({n|n|9999 - n|n % 3|n / 50|n * 37 % 201})"))
+        """An expression in the row number `n`, whose values ascend, descend, repeat or are scattered."""
+        return self.value_from_integer(self.expand("({n|n|9999 - n|n % 3|n / 50|n * 37 % 201})"))
 
-    def series_of(self, number):
+    def value_from_integer(self, number):
+        """Converts an integer expression into an expression of the column's type."""
         expression = re.sub(r"\bn\b", number, TYPES[self.type()].series)
         return f"({expression})::{self.type()}"
 
     def own_index(self):
+        """An index that is specific to the column's type."""
         return self.expand(TYPES[self.type()].indexes)
 
     def own_condition(self):
+        """A condition with the operators of the column's type."""
         return self.expand(TYPES[self.type()].condition)
 
     def brin_class(self):
+        """An operator class for a BRIN index, such as `int4_bloom_ops`."""
         return self.type() + self.expand("_{bloom_ops|minmax_multi_ops {|(values_per_range = 8)}}")
 
     def names(self):
@@ -96,5 +117,9 @@ class Grammar:
         return self.for_each_column("$cell")
 
     def for_each_column(self, text):
-        grammars = (Grammar(self.random, self.release, self.table, {name: it}) for name, it in self.columns.items())
-        return ", ".join(grammar.expand(text) for grammar in grammars)
+        """Expands a template once for each column, and joins the results with commas."""
+        expansions = []
+        for name, column_type in self.columns.items():
+            grammar = Grammar(self.random, self.release, self.table, {name: column_type})
+            expansions.append(grammar.expand(text))
+        return ", ".join(expansions)

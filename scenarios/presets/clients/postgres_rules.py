@@ -1,4 +1,21 @@
-"""The syntax of PostgreSQL's statements, in the notation of postgres_grammar.py. `$t` is a table, and `$c` a column."""
+"""The rules from which postgres_grammar.py draws statements for PostgreSQL.
+
+Each line of a rule is an alternative. An alternative that is listed several times is that much more likely.
+
+    {A|B|}       A, B or nothing
+    @12 A        an alternative that needs release 12
+    $name        the rule `name`, or else the method of `Grammar` with that name
+    $*name       the same, for a newly drawn column
+    $t, $c, $n   the table, the current column, and a number below 200
+    $type        the type of the column; `$edge`, `$ordinary` and `$series` are values of that type
+
+For example, `$c IS {|NOT} NULL` may become `b IS NOT NULL`.
+
+The tables are `t0` and `t1`. Each has an integer `id`, columns of random types from `a` on, and a text `payload`. Other
+objects are named after their table: `p0_t1` is a partition or a child, `i0_t1` an index, and `k0_t1` a constraint.
+
+The main rules are `create`, `index`, `write`, `query`, `plan`, `reorganization` and `command`.
+"""
 
 VALUES = {
     "value": "{$edge::$type|$ordinary}",
@@ -14,7 +31,9 @@ VALUES = {
     "long_text": """
         repeat('x', {0|126|2000|9000|300000})
         (SELECT string_agg(repeat(md5(i::text), {1|4}), '') FROM generate_series(1, {4|62|300}) i)""",
+    # The payload of the row `n`, which is long in only a few rows.
     "payload": "CASE WHEN n % 300 IN (1, $n) THEN $long_text ELSE {NULL|repeat('-', {1|50|200})} END",
+    # A source of row numbers `n` for a FROM clause.
     "ids": "generate_series({0, 5|0, 200|$n, 60|$n, 200|200, 0, -3|200, 600}) n",
     "any_table": "t{0|1}",
 }
@@ -38,11 +57,13 @@ CONDITIONS = {
 # The result of a query must not depend on the order of rows, nor on which of several equal values stands for them.
 QUERIES = {
     "order": "{||DESC} {||NULLS FIRST|NULLS LAST}",
+    # One side of a join: a few rows with the columns `id` and `v`.
     "side": "(SELECT id, {$c|$c|coalesce($c, $value)} AS v FROM $t {$where|$*where|WHERE true} AND $few_rows)",
     "few_rows": "id BETWEEN 0 AND {10|40}",
     "join": "{|LEFT|RIGHT|FULL} JOIN",
     "frame": "{|RANGE BETWEEN CURRENT ROW AND UNBOUNDED FOLLOWING|@11 GROUPS 1 PRECEDING EXCLUDE {TIES|GROUP}}",
     "scan": "SELECT {id|$c|$c|id, $*c|1|id, md5(payload)} FROM $t $where",
+    # Plain scans, then sorting, aggregates, joins, subqueries, set operations and window functions.
     "query": """
         $scan
         $scan
@@ -58,6 +79,7 @@ QUERIES = {
         SELECT id, k FROM $side x, LATERAL (SELECT count(*) k FROM $side y WHERE v $operator x.v) z
         SELECT count(*) FROM (SELECT $c FROM $t $where {UNION|INTERSECT|EXCEPT} {|ALL} SELECT $c FROM $t $*where) x
         SELECT * FROM (SELECT id, {rank()|count(*)} OVER (ORDER BY v $order $frame) k FROM $side x) y WHERE k <= $n""",
+    # Settings that push the planner away from its usual choice.
     "plan": "SET LOCAL enable_seqscan = {off|off|off|on}; SET LOCAL $scan_setting; SET LOCAL $plan_setting",
     "scan_setting": "enable_{bitmapscan|bitmapscan|indexscan|indexonlyscan} = off",
     "plan_setting": """
@@ -65,6 +87,7 @@ QUERIES = {
         enable_hashjoin = off; SET LOCAL enable_{mergejoin|nestloop} = off
         {work_mem = 64|constraint_exclusion = on}
         @11 enable_partitionwise_{join|aggregate} = on""",
+    # Settings for sequential scans, whose results serve as the reference.
     "plain_plan": "SET LOCAL enable_seqscan = on; SET LOCAL enable_indexscan = off; SET LOCAL enable_bitmapscan = off",
 }
 
@@ -76,6 +99,7 @@ INDEXES = {
     "gist_options": "{$fill|WITH (buffering = on)}",
     "scalar_index": "{hash ($c) $fill|brin ($c {|@14 $brin_class} {|, id}) $brin_options|brin ($c) $brin_options}",
     "btree": "btree ({$c $order|$c $order, {id|$*c} $order|$*c, $c}) {||@11 INCLUDE (id)} $btree_options",
+    # The end of a CREATE INDEX. One index in five is partial.
     "index": "ON $t USING {$btree|$own_index|$own_index} {||||WHERE {$c IS NOT NULL|id < 60|$c $operator $edge}}",
     "index_name": "i{0|1|2}_$t",
 }
@@ -83,6 +107,7 @@ INDEXES = {
 TABLES = {
     "definition": "$c $type {||DEFAULT $value}",
     "layout": "$definitions, payload text {|@12 , twice int8 GENERATED ALWAYS AS (id * 2::int8) STORED}",
+    # A partitioned table has two partitions, which divide the rows by their ids or by the values of a column.
     "first_part": "CREATE TABLE p0_$t PARTITION OF $t FOR VALUES",
     "second_part": "CREATE TABLE p1_$t PARTITION OF $t",
     "by_hash": "$first_part WITH (MODULUS 2, REMAINDER 0); $second_part FOR VALUES WITH (MODULUS 2, REMAINDER 1)",
@@ -101,6 +126,7 @@ TABLES = {
         autovacuum_vacuum_threshold = 0, autovacuum_vacuum_scale_factor = 0
         @11 toast_tuple_target = {128|8160}
         @12 vacuum_{truncate|index_cleanup} = $flag""",
+    # Constraints, and the other clauses of ALTER TABLE.
     "deferral": "{||DEFERRABLE {|INITIALLY DEFERRED}}",
     "reaction": "{CASCADE|CASCADE|NO ACTION|RESTRICT|SET NULL}",
     "constraint": """
@@ -119,12 +145,15 @@ TABLES = {
 }
 
 WRITES = {
+    # A source of row numbers, such as `$ids`, must follow.
     "insert": "INSERT INTO $t (id, $names, payload) SELECT n, $cells, $payload FROM",
     "assignment": "{$c = $nullable|$c = $nullable|$c = DEFAULT|payload = '$n'|id = $t.id {+|-} {30|1000}}",
+    # The clauses of MERGE.
     "matched": "WHEN MATCHED {|AND ($*term)} THEN {DELETE|UPDATE SET $assignment}",
     "unmatched": """
         WHEN NOT MATCHED THEN {INSERT (id, $c) VALUES (n, $cell)|DO NOTHING}
         @17 WHEN NOT MATCHED BY SOURCE AND $by_id THEN {DELETE|UPDATE SET $assignment}""",
+    # `$export` writes the rows to a file, and `COPY $copied` reads them back.
     "copied": "$t (id, $names, payload) FROM '/tmp/$t'",
     "export": "LOCK $t; COPY (SELECT id, $names, payload FROM $t) TO '/tmp/$t'",
     "write": """
@@ -168,6 +197,7 @@ MAINTENANCE = {
 
 COMMANDS = {
     "large_object": "90000{0|1}",
+    # Statements about objects other than tables and indexes.
     "other_object": """
         CREATE MATERIALIZED VIEW IF NOT EXISTS m_$t AS SELECT id, $c AS v FROM $t; REFRESH MATERIALIZED VIEW m_$t
         CREATE STATISTICS IF NOT EXISTS s_$t ON id, $c FROM $t
@@ -175,6 +205,7 @@ COMMANDS = {
         SELECT lo_{from_bytea($large_object, 'x')|put($large_object, $n * 100, $long_text::bytea)|unlink($large_object)}
         {CREATE ROLE|DROP ROLE IF EXISTS|GRANT SELECT ($c) ON $t TO} reader
         COMMENT ON COLUMN $t.$c IS {NULL|'$n'}""",
+    # These can be a part of a transaction.
     "statement": """
         $write
         $write

@@ -9,13 +9,14 @@ class Type:
         self.series = series
         #: The extreme values, and those that are equal although they look different.
         self.edges = edges
-        #: The other indexes that a column can have.
+        #: A template for the indexes that a column can have besides the ordinary B-tree.
         self.indexes = indexes
-        #: A condition with the type's own operators.
+        #: A template for a condition with the type's own operators.
         self.condition = condition
 
 
 def integer(bits):
+    """A signed integer type. Its condition compares it with wider integers, which may be beyond its range."""
     return Type(
         series="n",
         edges=[0, 1, -1, 2 ** (bits - 1) - 1, -(2 ** (bits - 1))],
@@ -23,7 +24,8 @@ def integer(bits):
     )
 
 
-def moment(series, *edges):
+def date_or_timestamp(series, *edges):
+    """A type for dates or timestamps, with further edge cases. Its condition compares it with the related types."""
     return Type(
         series=series,
         edges=["infinity", "-infinity", "4713-01-01 BC", "1970-01-01", "2000-01-01", "2000-02-29", *edges],
@@ -31,20 +33,24 @@ def moment(series, *edges):
     )
 
 
-# The names are those of the catalog `pg_type`.
+# The names are those of the catalog `pg_type`, in which `bpchar` is `character`, and `_int4` is an array of `int4`.
 TYPES = {
     "int2": integer(16),
     "int4": integer(32),
     "int8": integer(64),
-    "date": moment("date '2000-01-01' + n", "294276-12-31"),
-    "timestamp": moment("date '2000-01-01' + n * interval '1 hour'", "294276-12-31 23:59:59.999999"),
-    "timestamptz": moment("to_timestamp(n * 1e6)", "2000-01-01 14:00+14"),
-    "numeric": Type("n / 4.0", ["NaN", "0", "0.000", "1", "1.00", "-1e-100", "1e100", "9999.9999"]),
-    "float4": Type("n / 4.0", ["NaN", "Infinity", "-Infinity", "0", "-0", "1e-37", "3.4e38"]),
-    "float8": Type("n / 3.0", ["NaN", "-NaN", "Infinity", "-Infinity", "0", "-0", "1e-307", "1.7e308"]),
-    "interval": Type("n * interval '6 hours'", ["0", "1 mon", "30 days", "720:00", "1 day -24:00", "-178000000 years"]),
-    "timetz": Type("timetz '00:00+00' + n * interval '1 min'", ["00:00+15", "24:00-15", "12:00+00", "13:00+01"]),
-    "uuid": Type("md5(n::text)", ["0" * 32, "f" * 32, "8" + "0" * 31]),
+    "date": date_or_timestamp("date '2000-01-01' + n", "294276-12-31"),
+    "timestamp": date_or_timestamp("date '2000-01-01' + n * interval '1 hour'", "294276-12-31 23:59:59.999999"),
+    "timestamptz": date_or_timestamp("to_timestamp(n * 1e6)", "2000-01-01 14:00+14"),
+    "numeric": Type(series="n / 4.0", edges=["NaN", "0", "0.000", "1", "1.00", "-1e-100", "1e100", "9999.9999"]),
+    "float4": Type(series="n / 4.0", edges=["NaN", "Infinity", "-Infinity", "0", "-0", "1e-37", "3.4e38"]),
+    "float8": Type(series="n / 3.0", edges=["NaN", "-NaN", "Infinity", "-Infinity", "0", "-0", "1e-307", "1.7e308"]),
+    "interval": Type(
+        series="n * interval '6 hours'", edges=["0", "1 mon", "30 days", "720:00", "1 day -24:00", "-178000000 years"]
+    ),
+    "timetz": Type(
+        series="timetz '00:00+00' + n * interval '1 min'", edges=["00:00+15", "24:00-15", "12:00+00", "13:00+01"]
+    ),
+    "uuid": Type(series="md5(n::text)", edges=["0" * 32, "f" * 32, "8" + "0" * 31]),
     "bool": Type(
         series="n % 2 = 0",
         edges=["true", "false"],

@@ -17,16 +17,16 @@ USER, PASSWORD = sys.argv[1:]
 QUEUES = ["k000", "k001"]
 # By default, a queue drops a message that has been returned to it 20 times.
 QUEUE_ARGUMENTS = {"x-queue-type": "quorum", "x-delivery-limit": 1_000_000}
-PERSISTENT = 2
+PERSISTENT = 2  # The delivery mode of a message that is stored on disk.
 # Without heartbeats, the server would never take back the messages of a client that has lost power.
 HEARTBEAT_SECONDS = 20
-# The beginning of a value that is unique to it.
+# This many characters at the beginning of a value identify it.
 NAME_LENGTH = 8
 
 MARKED = seedbed.Guarantee("only one delivery of a message lacks the flag `redelivered`")
 INTACT = seedbed.Guarantee("a message keeps its properties")
 
-# The messages that the sessions of this process have received without that flag.
+# The messages that the sessions of this process have received without the flag `redelivered`.
 first_deliveries = set()
 
 
@@ -67,6 +67,7 @@ class Queues(seedbed.Client):
         return value
 
     def ack(self, key, value):
+        """Acknowledges the message that this session has dequeued last."""
         self.channel.basic_ack(self.delivery_tag)
 
 

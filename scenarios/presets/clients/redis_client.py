@@ -5,6 +5,7 @@ Seedbed checks the operations of the model. The `Guarantee` objects are the furt
 
 import contextlib
 import time
+from collections import namedtuple
 
 import seedbed
 from redis_dump import brief
@@ -20,25 +21,46 @@ REPLIES = Guarantee("a reply that waits for its reader is not changed by later w
 # The commands that add to, remove from and scan each type of collection.
 COLLECTIONS = [("SADD", "SREM", "SSCAN"), ("HSET", "HDEL", "HSCAN"), ("ZADD", "ZREM", "ZSCAN")]
 
+# Scripts in Lua.
 SWAP = "return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('SET', KEYS[1], ARGV[2])"
 TRANSFER = "return {redis.call('DECRBY', KEYS[1], ARGV[1]), redis.call('INCRBY', KEYS[2], ARGV[1])}"
+RUN_COMMAND = "return redis.call(unpack(ARGV))"
 
-# The keys that have been set to expire, each with the earliest and the latest time for that. All sessions share them.
-deadlines: list[tuple[str, float, float]] = []
+# By how much the expiry of a key may differ from its time to live.
+TOLERANCE_MS = 2
+
+# Times are in seconds, on the server's clock.
+Deadline = namedtuple("Deadline", ["key", "earliest", "latest"])
+TimedReply = namedtuple("TimedReply", ["reply", "began", "ended"])
+
+# When each key that `expire` has set may vanish. All sessions share this.
+deadlines: list[Deadline] = []
 
 
 def describe(command):
-    """Shortens a command for a report. Its keys remain words, by which the report selects it."""
+    """Shortens a command. Keys stay unquoted, since a report finds the commands for a key by their words."""
     words = [word if 0 < len(word) <= 20 and word.isprintable() else brief(word, 8) for word in command[:20]]
     return " ".join(words) + (" ..." if len(command) > len(words) else "")
 
 
-def call(link, *command):
-    link.send_command(*command)
-    return link.read_response()
+def call(connection, *command):
+    connection.send_command(*command)
+    return connection.read_response()
+
+
+def doubled(numbers):
+    """Lists each number twice, so that it is its own score for ZADD, and its own value for HSET."""
+    return [number for number in numbers for _ in range(2)]
+
+
+def to_seconds(server_time):
+    seconds, microseconds = server_time
+    return seconds + microseconds / 1e6
 
 
 class Single(Session):
+    # The model `register`.
+
     def read(self, key):
         return self.server.get(key)
 
@@ -49,6 +71,7 @@ class Single(Session):
         self.server.execute_command(self.random.choice(["DEL", "UNLINK"]), key)
 
     def cas(self, key, old, value):
+        """Compares and sets a key, either in a script or with WATCH."""
         if self.random.random() < 0.5:
             return bool(self.server.eval(SWAP, 1, key, old, value))
         # A `WatchError` leaves the outcome unknown, since the driver also raises it if the connection breaks.
@@ -59,11 +82,23 @@ class Single(Session):
             transaction.multi()
             return transaction.set(key, value).execute()[0]
 
+    # The model `list-append`.
+
     def txn(self, steps):
         transaction = self.server.pipeline()
         for function, key, value in steps:
-            transaction.rpush(key, value) if function == "append" else transaction.lrange(key, 0, -1)
-        return [[f, key, value or reply] for (f, key, value), reply in zip(steps, transaction.execute(), strict=True)]
+            if function == "append":
+                transaction.rpush(key, value)
+            else:
+                transaction.lrange(key, 0, -1)
+        replies = transaction.execute()
+
+        results = []
+        for (function, key, value), reply in zip(steps, replies, strict=True):
+            results.append([function, key, value if function == "append" else reply])
+        return results
+
+    # The custom operations.
 
     def transfer(self):
         """Moves an amount between two counters, in a transaction or in a script."""
@@ -76,18 +111,31 @@ class Single(Session):
         return balances
 
     def expire(self):
-        """Sets a new key that expires, and looks for a recent one. Times are in seconds, on the server's clock."""
-        key, millis = f"e{self.random.getrandbits(64)}", self.random.choice([1, 20, 300, 2000, 3_600_000])
-        began, _, ended = self.timed("SET", key, 1, "PX", millis)
-        deadlines.append((key, began + (millis - 2) / 1000, ended + (millis + 2) / 1000))
-        key, earliest, latest = self.random.choice(deadlines[-20:])
-        began, exists, ended = self.timed("EXISTS", key)
-        EXPIRES.check(began <= latest if exists else ended >= earliest, key=key, exists=exists, at=began, due=latest)
-        return f"{key} {'exists' if exists else 'has expired'}"
+        """Sets a new key that expires, and checks whether a recent one exists."""
+        key = f"e{self.random.getrandbits(64)}"
+        millis = self.random.choice([1, 20, 300, 2000, 3_600_000])
+        write = self.run_timed("SET", key, 1, "PX", millis)
+        earliest = write.began + (millis - TOLERANCE_MS) / 1000
+        latest = write.ended + (millis + TOLERANCE_MS) / 1000
+        deadlines.append(Deadline(key, earliest, latest))
 
-    def timed(self, *command):
-        began, reply, ended = self.server.pipeline(transaction=False).time().execute_command(*command).time().execute()
-        return began[0] + began[1] / 1e6, reply, ended[0] + ended[1] / 1e6
+        deadline = self.random.choice(deadlines[-20:])
+        read = self.run_timed("EXISTS", deadline.key)
+        details = {"key": deadline.key, "exists": read.reply, "at": read.began, "due": deadline.latest}
+        if read.reply:
+            EXPIRES.check(read.began <= deadline.latest, **details)
+            return f"{deadline.key} exists"
+        EXPIRES.check(read.ended >= deadline.earliest, **details)
+        return f"{deadline.key} has expired"
+
+    def run_timed(self, *command):
+        """Runs a command between two readings of the server's clock."""
+        pipeline = self.server.pipeline(transaction=False)
+        pipeline.time()
+        pipeline.execute_command(*command)
+        pipeline.time()
+        began, reply, ended = pipeline.execute()
+        return TimedReply(reply, to_seconds(began), to_seconds(ended))
 
     @contextlib.contextmanager
     def scratch(self):
@@ -98,58 +146,70 @@ class Single(Session):
             client.unlink(key)
 
     def scan(self):
-        """Scans a collection slowly, while it grows and shrinks."""
+        """Scans a collection slowly. Some elements stay, while the others are added and removed between the pages."""
         add, remove, scan = self.random.choice(COLLECTIONS)
         size = self.random.randint(1, ELEMENTS)
-        staying = range(size // 8 + 1)
-        passing = range(staying.stop, staying.stop + size)
-
-        def addition(numbers):
-            # Each number is also its own score or value.
-            return [add, key, *(number for number in numbers for _ in range(2))]
+        permanent = range(size // 8 + 1)
+        transient = range(permanent.stop, permanent.stop + size)
+        page_size = size // 6 + 1
 
         found = set()
-        with self.scratch() as (key, link):
-            call(link, *addition(staying))
-            cursor = None
-            while cursor != "0":
-                call(link, *self.random.choice([addition(passing), [remove, key, *passing]]))
+        with self.scratch() as (key, connection):
+            call(connection, add, key, *doubled(permanent))
+            grow = [add, key, *doubled(transient)]
+            shrink = [remove, key, *transient]
+            cursor = 0
+            while True:
+                call(connection, *self.random.choice([grow, shrink]))
                 time.sleep(self.random.choice([0, 0.02]))
-                cursor, page = call(link, scan, key, cursor or 0, "COUNT", size // 6 + 1)
+                cursor, page = call(connection, scan, key, cursor, "COUNT", page_size)
                 found.update(map(int, page))
-        missing = set(staying) - found
-        invented = found - {*staying, *passing}
+                if cursor == "0":
+                    break
+
+        missing = set(permanent) - found
+        invented = found - {*permanent, *transient}
         SCANS.check(not missing and not invented, command=scan, missing=missing, invented=invented)
         return f"{scan} has returned {len(found)} elements"
 
     def read_late(self):
         """Changes and reads a long value several times, and only later receives the replies."""
         value = draw_long_value(self.random)
+        # The versions differ in their first character, which SETRANGE changes in place.
         versions = [f"{number}{value[1:]}" for number in range(self.random.randint(2, 8))]
-        with self.scratch() as (key, link):
-            call(link, "SET", key, value)
+        with self.scratch() as (key, connection):
+            call(connection, "SET", key, value)
             for version in versions:
-                link.send_packed_command(link.pack_commands([["SETRANGE", key, 0, version[0]], ["GET", key]]))
+                commands = [["SETRANGE", key, 0, version[0]], ["GET", key]]
+                connection.send_packed_command(connection.pack_commands(commands))
+
             for version in versions:
                 time.sleep(self.random.choice([0, 0.05]))
-                link.read_response()
-                found = link.read_response()
+                connection.read_response()  # The reply to SETRANGE.
+                found = connection.read_response()
                 REPLIES.check(found == version, expected=version[:20], found=found and found[:20])
         return f"{len(versions)} replies of {len(value)} bytes"
 
     def command(self):
-        """Sends any commands, alone, in scripts or in a transaction. They stay away from the database of the model."""
-        [form] = self.random.choices(["", "EVAL ", "MULTI "], [8, 1, 1])
+        """Sends random commands, alone, in scripts or in a transaction. They avoid database 0, which has the model."""
+        [wrapper] = self.random.choices([None, "EVAL", "MULTI"], [8, 1, 1])
         commands = [draw_command(self.random, self.is_supported) for _ in range(self.random.randint(1, 3))]
-        script = ["EVAL", "return redis.call(unpack(ARGV))", 0] if form == "EVAL " else []
-        pipeline = self.driver(self.host, database=1, is_raw=True).pipeline(transaction=form == "MULTI ")
+
+        pipeline = self.driver(self.host, database=1, is_raw=True).pipeline(transaction=wrapper == "MULTI")
         for command in commands:
-            pipeline.execute_command(*script, *command)
+            if wrapper == "EVAL":
+                pipeline.execute_command("EVAL", RUN_COMMAND, 0, *command)
+            else:
+                pipeline.execute_command(*command)
         try:
             replies = pipeline.execute(raise_on_error=False)
         except redis.ResponseError as error:
             replies = [error]
-        return f"{form}{'; '.join(map(describe, commands))} -> {'; '.join(brief(reply, 40) for reply in replies)}"
+
+        prefix = f"{wrapper} " if wrapper else ""
+        sent = "; ".join(map(describe, commands))
+        received = "; ".join(brief(reply, 40) for reply in replies)
+        return f"{prefix}{sent} -> {received}"
 
 
 seedbed.serve(Single)

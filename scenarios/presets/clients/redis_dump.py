@@ -1,6 +1,7 @@
-"""All that a server of Redis or Valkey reports about its data, less what a restart may change.
+"""Reads the data of a server of Redis or Valkey, except for what a restart may change.
 
-Each fact has a line of its own, which begins with the database and the key, as in `db1 hash0 field 'f'`.
+The result is a dictionary of *facts*, such as the value of a string or one field of a hash. The name of a fact begins
+with the database and the key, as in `db1 hash0 field 'f'`, so that a difference between two dumps is easy to locate.
 """
 
 import time
@@ -47,6 +48,7 @@ def mapping(reply):
 
 
 def lasts(expiry):
+    """Whether an expiry time, in milliseconds since the epoch, is late enough for a dump to include its field."""
     return expiry == NO_EXPIRY or expiry > time.time() * 1000 + SOON_MS
 
 
@@ -62,16 +64,18 @@ class Key:
         return self.session.ask(self.database, *command.split(), self.name, *arguments)
 
     def facts(self):
-        left = self.ask("PTTL")
-        if left != NO_EXPIRY and left < SOON_MS:
+        """The facts about the key by their names. There are none if it expires soon."""
+        ttl_ms = self.ask("PTTL")
+        if ttl_ms != NO_EXPIRY and ttl_ms < SOON_MS:
             return {}
         facts = dict(self.contents())
-        # A hash may have no field that lasts.
-        if facts and left != NO_EXPIRY:
+        # A hash whose fields all expire soon is left out entirely.
+        if facts and ttl_ms != NO_EXPIRY:
             facts["expiry"] = self.ask("PEXPIRETIME") if self.session.is_supported("PEXPIRETIME") else "later"
         return facts
 
     def contents(self):
+        """Yields the name and the value of each fact about the key's contents."""
         match self.ask("TYPE"):
             case "string":
                 yield "value", self.ask("GET")
@@ -92,6 +96,7 @@ class Key:
                 yield "type", other
 
     def fields(self):
+        """Yields the facts about a hash, whose fields can expire individually in recent releases."""
         values = mapping(self.ask("HGETALL"))
         expiries = [NO_EXPIRY] * len(values)
         if values and self.session.is_supported("HPEXPIRETIME"):
@@ -110,11 +115,11 @@ def stream_facts(report, prefix=""):
             for member in map(mapping, value):
                 yield from stream_facts(member, f"{prefix}{name.removesuffix('s')} {member['name']} ")
         elif name == "entries":
-            for number, fields in value:
-                yield f"entry {number}", fields
+            for entry_id, fields in value:
+                yield f"entry {entry_id}", fields
         elif name == "pending":
-            for number, *owner, delivered_at, deliveries in value:
-                yield f"{prefix}pending {number}", owner
-                yield f"{prefix}pending {number} delivery", {"at": delivered_at, "count": deliveries}
+            for entry_id, *owner, delivered_at, deliveries in value:
+                yield f"{prefix}pending {entry_id}", owner
+                yield f"{prefix}pending {entry_id} delivery", {"at": delivered_at, "count": deliveries}
         elif name not in MAY_CHANGE:
             yield f"{prefix}{name}", value

@@ -1,6 +1,8 @@
 """A client of Redis or Valkey with replicas. The argument is `sentinel` or `cluster`.
 
 Seedbed checks the operations of the model. The `Guarantee` objects are the promises that hold even in a failover.
+They are checked on the *journal*, a list to which a script appends a random token and then its position, as in
+`["t9f", "1", "t2c", "3"]`.
 """
 
 import logging
@@ -14,6 +16,9 @@ from seedbed import Fail, Guarantee, Unknown
 
 STORED = Guarantee("a write that the primary and all its replicas have stored is not lost", needs=["replicate"])
 PREFIX = Guarantee("a failover keeps a prefix of the writes, and splits no script", needs=["replicate"])
+
+# With Sentinel, how many replicas must confirm an `add` before it counts as acknowledged.
+WAIT_FOR = int(os.environ.get("WAIT_FOR", 0))
 
 # Appends a token and its position to a list, and returns the list.
 APPEND = """
@@ -36,7 +41,10 @@ class Replicated(Session):
         token = f"t{self.random.getrandbits(48):x}"
         required = stored.copy()
         pipeline = self.driver(self.primary_of(JOURNAL)).pipeline(transaction=False)
-        pipeline.eval(APPEND, 1, JOURNAL, token).wait(self.replicas, 100).info("replication").info("persistence")
+        pipeline.eval(APPEND, 1, JOURNAL, token)
+        pipeline.wait(self.replicas, 100)  # The timeout is in milliseconds.
+        pipeline.info("replication")
+        pipeline.info("persistence")
         journal, confirmations, replication, persistence = pipeline.execute()
         check_journal(journal, required)
 
@@ -50,7 +58,11 @@ class Replicated(Session):
         return f"{token} is stored everywhere"
 
     def has_stored(self, replica, token):
-        *_, journal, persistence = self.local_reads(replica).lrange(JOURNAL, 0, -1).info("persistence").execute()
+        pipeline = self.local_reads(replica)
+        pipeline.lrange(JOURNAL, 0, -1)
+        pipeline.info("persistence")
+        # In a cluster, the reply to READONLY comes first.
+        *_, journal, persistence = pipeline.execute()
         return token in journal and not is_busy(persistence)
 
     def local_reads(self, host):
@@ -59,12 +71,22 @@ class Replicated(Session):
 
 
 def check_journal(journal, required):
+    """`required` has the tokens that all servers had stored before the journal was read."""
     tokens = journal[::2]
-    STORED.check(required <= set(tokens), lost=sorted(required - set(tokens)))
-    PREFIX.check(journal[1::2] == [str(2 * index + 1) for index in range(len(tokens))], journal=journal)
-    for previous, token in zip([None, *tokens], tokens, strict=False):
+    if required:
+        lost = required - set(tokens)
+        STORED.check(not lost, lost=sorted(lost))
+
+    # A script that was applied in part leaves a token without its position.
+    positions = journal[1::2]
+    PREFIX.check(positions == [str(2 * index + 1) for index in range(len(tokens))], journal=journal)
+
+    # If a failover loses only the end of the journal, each surviving token keeps its predecessor.
+    previous = None
+    for token in tokens:
         expected = predecessors.setdefault(token, previous)
         PREFIX.check(previous == expected, token=token, follows=previous, followed=expected)
+        previous = token
 
 
 class Sentinel(Replicated):
@@ -83,13 +105,19 @@ class Sentinel(Replicated):
             server.connection_pool.disconnect()
 
     def primary_of(self, key):
-        return self.sentinel.discover_master("main")[0]
+        host, _port = self.sentinel.discover_master("main")
+        return host
 
     def add(self, key, value):
-        replicas = int(os.environ.get("WAIT_FOR", 0))
-        if not replicas:
+        if not WAIT_FOR:
             self.primary.sadd(key, value)
-        elif self.primary.pipeline(transaction=False).sadd(key, value).wait(replicas, 500).execute()[1] < replicas:
+            return
+
+        pipeline = self.primary.pipeline(transaction=False)
+        pipeline.sadd(key, value)
+        pipeline.wait(WAIT_FOR, 500)
+        _, confirmations = pipeline.execute()
+        if confirmations < WAIT_FOR:
             raise Unknown("too few replicas have confirmed the write")
 
     def read(self, key):
@@ -97,7 +125,11 @@ class Sentinel(Replicated):
 
 
 class Cluster(Replicated):
-    """The sessions share the driver, which is costly to set up. So its own timeout ends a request that is blocked."""
+    """A client of Redis Cluster.
+
+    The sessions share one driver, which is costly to set up. `close` therefore cannot interrupt a blocked request, and
+    the driver has a timeout instead.
+    """
 
     replicas = 1
     shared = None
@@ -108,7 +140,8 @@ class Cluster(Replicated):
             Cluster.shared = redis.RedisCluster(self.host, decode_responses=True, socket_timeout=0.5, **LOGIN)
         return Cluster.shared
 
-    def on_owner(self, *command):
+    def run_on_owner(self, *command):
+        """Runs a command on the primary that owns its key."""
         try:
             return self.cluster.execute_command(*command)
         except redis.exceptions.ClusterError:
@@ -117,40 +150,53 @@ class Cluster(Replicated):
             raise
 
     def add(self, key, value):
-        self.on_owner("SADD", key, value)
+        self.run_on_owner("SADD", key, value)
 
     def read(self, key):
-        return sorted(self.on_owner("SMEMBERS", key))
+        return sorted(self.run_on_owner("SMEMBERS", key))
 
     def primary_of(self, key):
         slot = redis.crc.key_slot(key.encode())
-        for first, last, primary, *_ in self.ask(0, "CLUSTER", "SLOTS"):
+        for first, last, primary, *_replicas in self.ask(0, "CLUSTER", "SLOTS"):
             if first <= slot <= last:
-                return primary[0]
+                host, *_ = primary
+                return host
         raise Fail(f"no server has the slot {slot}")
 
     def local_reads(self, host):
         return super().local_reads(host).readonly()
 
     def dump(self):
-        """The whole cluster as this server sees it: its own copy of its shard, and the primaries' of the others."""
+        """The data of the whole cluster. This server supplies its own shard, and the primaries supply the others."""
         state = {}
-        identity = self.ask(0, "CLUSTER", "MYID")
+        own_id = self.ask(0, "CLUSTER", "MYID")
         for first, last, *members in self.ask(0, "CLUSTER", "SLOTS"):
-            primary = members[0][0]
+            # Each member is a list of its host, its port and its ID. The primary comes first.
+            primary, *_ = members[0]
             state[f"slots {first}-{last}"] = primary
-            source = self.host if any(identity in member for member in members) else primary
-            keys = self.driver(source).keys()
-            reads = self.local_reads(source)
-            for key in keys:
-                reads.lrange(key, 0, -1) if key == JOURNAL else reads.smembers(key)
-            for key, values in zip(keys, reads.execute()[1:], strict=True):
-                state[key] = brief(values if key == JOURNAL else sorted(values))
+            is_own_shard = any(own_id in member for member in members)
+            state |= self.dump_shard(self.host if is_own_shard else primary)
+        return state
+
+    def dump_shard(self, host):
+        keys = self.driver(host).keys()
+        pipeline = self.local_reads(host)
+        for key in keys:
+            if key == JOURNAL:
+                pipeline.lrange(key, 0, -1)
+            else:
+                pipeline.smembers(key)
+        _readonly_reply, *replies = pipeline.execute()
+
+        state = {}
+        for key, values in zip(keys, replies, strict=True):
+            state[key] = brief(values if key == JOURNAL else sorted(values))
         return state
 
     def failover(self):
-        """Asks the replica of this server's shard to take over."""
-        replica = self.server.info("replication").get("slave0", {"ip": self.host})["ip"]
+        """Asks the replica of this server's shard, which may be this server itself, to take over."""
+        replication = self.server.info("replication")
+        replica = replication["slave0"]["ip"] if "slave0" in replication else self.host
         self.driver(replica).execute_command("CLUSTER", "FAILOVER")
 
 

@@ -13,7 +13,11 @@ import time
 #   (A|B)   a choice                 <A>     A, up to `ELEMENTS` times
 #   [A|B]   an optional choice       word    a word in lower case is drawn by `draw_word`
 #
-# A keyword is in lower case if the server does not list it in its description of the command.
+# For example, `(LPOP|RPOP) key [count]` may become `RPOP list0 2`. An alternative that is listed several times is that
+# much more likely. `{NAME}` inserts one of the fragments below.
+#
+# A command is used only if the server's `COMMAND DOCS` lists all its words in upper case. Keywords that the server does
+# not list, such as `nosort`, are therefore written in lower case.
 EXPIRY = "EX seconds|PX millis|EXAT at-seconds|PXAT at-millis"
 CONDITION = "[NX|XX|GT|LT]"
 FIELDS = "FIELDS (1 field|2 field field|3 field field field)"
@@ -27,6 +31,7 @@ REFERENCES = "[KEEPREF|DELREF|ACKED]"
 TRIM = "(MAXLEN [=] count|(MAXLEN ~ count|MINID ~ id) [LIMIT count])"
 IDS = "IDS (1 id|2 id id)"
 POSITION = "(0|$|id)"
+
 COMMANDS = {
     "string": f"""
         SET key value [NX|XX|IFEQ value|IFNE value] [GET] [{EXPIRY}|KEEPTTL]
@@ -90,6 +95,7 @@ COMMANDS = {
         XCLAIM key group consumer count id [id] [IDLE millis] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]
         XAUTOCLAIM key group consumer count (0|id) [COUNT positive] [JUSTID]""",
 }
+
 COMMANDS_FOR_ANY_KEY = f"""
     ((DEL|UNLINK|TOUCH) key [key]|PERSIST key)
     (EXPIRE key (seconds|-1)|PEXPIRE key (millis|0)|EXPIREAT key at-seconds|PEXPIREAT key at-millis) {CONDITION}
@@ -97,7 +103,7 @@ COMMANDS_FOR_ANY_KEY = f"""
     EVAL restore 2 key key (0|millis|at-millis absttl) [idletime count]
     (SWAPDB 1 2|FLUSHDB [ASYNC|SYNC]|BGREWRITEAOF|FUNCTION (LOAD [REPLACE] library|DELETE lib)|FCALL touch 1 key)"""
 
-# Each time to live is either far below or far above `SOON_MS` of the dump.
+# The values that the words in lower case stand for.
 POOLS = {
     # Some texts only resemble the integers that the compact encodings store as such.
     "value": [0, 1, 1, 7, -1, 2**63 - 1, "007", "1.5", "x", "x", "y", "", "\0\r\n\xff"],
@@ -116,14 +122,20 @@ POOLS = {
     "term": ["-", "[1", "(n5", "[x", "+"],
     "degrees": [-85, -0.001, 0, 1, 85],
     "distance": [1, 200, 10_000],
+    # Each time to live is far below or far above `redis_dump.SOON_MS`. The last two of each pool outlast any run.
     "seconds": [0, 1, 1, 3600, 7200, 86_400],
     "millis": [0, 1, 2, 5, 20, 200, 3_600_000, 7_200_000],
+    # A script that copies a key through its serialized form.
     "restore": [
         "local payload = redis.call('DUMP', KEYS[1])\n"
         "return payload and redis.call('RESTORE', KEYS[2], ARGV[1], payload, 'REPLACE', unpack(ARGV, 2))"
     ],
     "library": ["#!lua name=lib\nredis.register_function('touch', function(k) return redis.call('PERSIST', k[1]) end)"],
 }
+
+# A group in parentheses or brackets that contains no other such group.
+INNERMOST_CHOICE = re.compile(r"[(\[][^()\[\]]*[)\]]")
+REPETITION = re.compile("<(.*?)>")
 
 KINDS = os.environ.get("TYPES", " ".join(COMMANDS)).split()
 ELEMENTS = int(os.environ.get("ELEMENTS", 200))
@@ -136,8 +148,10 @@ def draw_command(random, is_supported):
     while True:
         kind = random.choice(KINDS)
         rules = COMMANDS[kind] if random.random() < 0.85 else COMMANDS_FOR_ANY_KEY
-        name, *words = expand(random, random.choice(rules.strip().splitlines()))
-        if is_supported(name, {word for word in words if word.isupper()}):
+        rule = random.choice(rules.strip().splitlines())
+        name, *words = expand(random, rule)
+        options = {word for word in words if word.isupper()}
+        if is_supported(name, options):
             return [name, *(str(draw_word(random, word, kind)) for word in words)]
 
 
@@ -146,18 +160,20 @@ def expand(random, syntax):
     # Some commands have hardly any option, and others nearly all.
     option_chance = random.choice([0.2, 0.4, 0.8])
 
-    def choose(group):
-        if group[0].startswith("[") and random.random() > option_chance:
+    def choose(match):
+        group = match.group()
+        is_optional = group.startswith("[")
+        if is_optional and random.random() > option_chance:
             return ""
-        return random.choice(group[0][1:-1].split("|"))
+        alternatives = group[1:-1].split("|")
+        return random.choice(alternatives)
 
-    def repeat(group):
-        return f"{group[1]} " * random.randint(1, ELEMENTS)
+    def repeat(match):
+        return f"{match.group(1)} " * random.randint(1, ELEMENTS)
 
-    has_groups = True
-    while has_groups:
-        syntax, has_groups = re.subn(r"[(\[][^()\[\]]*[)\]]", choose, syntax)
-    return re.sub("<(.*?)>", repeat, syntax).split()
+    while INNERMOST_CHOICE.search(syntax):
+        syntax = INNERMOST_CHOICE.sub(choose, syntax)
+    return REPETITION.sub(repeat, syntax).split()
 
 
 def draw_word(random, word, kind):
@@ -184,5 +200,7 @@ def draw_word(random, word, kind):
 
 def draw_long_value(random):
     """Draws a text that may or may not be compressible. The encodings change near powers of two."""
-    length = random.choice([BYTES, 2 ** random.randrange(5, BYTES.bit_length()) + random.randint(-1, 1)])
+    power_of_two = 2 ** random.randrange(5, BYTES.bit_length())
+    length = random.choice([BYTES, power_of_two + random.randint(-1, 1)])
+
     return "z" * length if random.random() < 0.5 else random.randbytes(length).decode("latin-1")

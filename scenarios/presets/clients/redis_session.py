@@ -1,4 +1,4 @@
-"""What a client can ask any server of Redis or Valkey, whatever that is a part of."""
+"""The connections, the dump and the actions that all clients of Redis and Valkey share."""
 
 import os
 import re
@@ -12,7 +12,7 @@ redis = seedbed.driver("redis", debian="python3-redis", pypi="redis")
 PASSWORD = os.environ.get("REDIS_PASSWORD")
 LOGIN = {"username": os.environ.get("REDIS_USER"), "password": PASSWORD} if PASSWORD else {}
 
-# The words in the server's own description of each command, and none if it lacks the command. All sessions share them.
+# The words in the reply to `COMMAND DOCS` for each command, or none if the server lacks it. All sessions share this.
 documented: dict[str, set[str]] = {}
 
 
@@ -25,21 +25,24 @@ class Session(seedbed.Client):
         self.server = self.driver(self.host)
 
     def driver(self, host, database=0, is_raw=False):
-        """Connects on demand. It does not retry, as newer drivers would, since a write could then be applied twice."""
-        purpose = (host, database, is_raw)
-        if purpose not in self.drivers:
-            never = redis.retry.Retry(redis.backoff.NoBackoff(), 0)
-            options = {"decode_responses": True, "encoding": "latin-1", "redis_connect_func": self.greet}
-            self.drivers[purpose] = redis.Redis(host, db=database, retry=never, **LOGIN, **options)
-            if is_raw:
-                self.drivers[purpose].response_callbacks.clear()
-        return self.drivers[purpose]
+        """Returns this session's driver for a database of a server. A raw driver does not convert the replies.
 
-    def greet(self, link):
+        The driver connects on demand. It never retries, since a write could then be applied twice.
+        """
+        cache_key = (host, database, is_raw)
+        if cache_key not in self.drivers:
+            never = redis.retry.Retry(redis.backoff.NoBackoff(), 0)
+            options = {"decode_responses": True, "encoding": "latin-1", "redis_connect_func": self.on_connect}
+            self.drivers[cache_key] = redis.Redis(host, db=database, retry=never, **LOGIN, **options)
+            if is_raw:
+                self.drivers[cache_key].response_callbacks.clear()
+        return self.drivers[cache_key]
+
+    def on_connect(self, connection):
         """Keeps the driver from connecting again after `close`, which would lose a WATCH."""
         if self.is_closed:
             raise redis.ConnectionError("the session has ended")
-        link.on_connect()
+        connection.on_connect()
 
     def close(self):
         self.is_closed = True
@@ -51,12 +54,13 @@ class Session(seedbed.Client):
         return self.driver(self.host, database, is_raw=True).execute_command(*command)
 
     def is_supported(self, name, options=frozenset()):
-        """Whether the release has a command with these options. Those before 7.0 do not tell their options."""
+        """Whether the server has a command with these options. Before release 7.0, only the name can be checked."""
         if name not in documented:
             try:
                 description = self.ask(0, "COMMAND", "DOCS", name)
             except redis.ResponseError:
                 return self.ask(0, "COMMAND", "INFO", name) != [None]
+            # Collect the one-word strings at any depth of the reply, and the subcommands, as in 'xgroup|create'.
             documented[name] = set(re.findall(r"['|](\w+)'", str(description).upper()))
         return documented[name] >= {name, *options}
 
@@ -69,19 +73,22 @@ class Session(seedbed.Client):
         return redis_dump.dump(self)
 
     def rewrite(self):
-        self.in_background(self.server.bgrewriteaof, "aof_last_bgrewrite_status")
+        self.run_background_job(self.server.bgrewriteaof, "aof_last_bgrewrite_status")
 
     def save(self):
-        self.in_background(self.server.bgsave, "rdb_last_bgsave_status")
+        self.run_background_job(self.server.bgsave, "rdb_last_bgsave_status")
 
-    def in_background(self, begin, status):
-        """Begins a job unless it is under way, and waits for its end."""
+    def run_background_job(self, begin, status):
+        """Calls `begin` to start a background job, and awaits its end. `status` is the field of INFO for its result."""
         try:
             begin()
         except redis.ResponseError as error:
             if "already in progress" not in str(error):
                 raise
-        # Other jobs may keep the server busy. It has one child at a time, and this job has the present or the next one.
+
+        # Other jobs may keep the server busy forever. But it has only one child process at a time, and this job runs in
+        # the current child or the next, so any later fork shows that the job has ended.
+
         report = self.server.info()
         last_fork = report["total_forks"] + 1
         while is_busy(report) and report["total_forks"] <= last_fork:

@@ -1,4 +1,11 @@
-"""What the clients of SQL servers have in common: their tables, their transactions and the guarantees of these.
+"""The tables, transactions and guarantees that the clients of all SQL servers share.
+
+The tables are:
+
+    lists      a row for each key of the model `list-append`; `copy` repeats the key, for a secondary index
+    entries    accounts whose amounts always add up to zero; `transfer` changes them, and `audit` checks them
+    owners     the target of a foreign key of `entries`
+    tickets    a row for each two-phase commit, and a sequence; `ticket` checks both
 
 The environment has the isolation level in `ISOLATION`, and the fraction of two-phase commits in `TWO_PHASE`.
 """
@@ -30,8 +37,14 @@ TWO_PHASE = float(os.environ.get("TWO_PHASE", "0.2"))
 # How often an action is tried if it conflicts with other sessions.
 ATTEMPTS = 4
 
-# The amounts of all entries add up to zero. Those from the id `ROWS` on are reservations, whose tags begin there too.
-ROWS, TAGS = 200, 12
+# How many characters of a row or a statement are reported.
+LONGEST_LINE = 200
+
+# Ordinary entries have ids below `ROWS` and tags below `TAGS`. `reserve` uses ids and tags from `ROWS` on.
+ROWS = 200
+TAGS = 12
+
+# The placeholders are filled from `Client.dialect`. Every fourth id is left free for later insertions.
 SCHEMA = [
     "CREATE TABLE lists (k varchar(4) PRIMARY KEY, copy varchar(4), list {text})",
     "CREATE INDEX lists_copy ON lists (copy)",
@@ -46,7 +59,7 @@ SCHEMA = [
     + ", ".join(f"({row}, {row * TAGS // ROWS}, 0, repeat('-', 200))" for row in range(ROWS) if row % 4),
 ]
 
-# Each of these keeps the sum.
+# Statements that keep the sum of the amounts. `Client.run_drawn_change` fills in the placeholders.
 CHANGES = [
     "INSERT INTO entries (id, tag, amount) VALUES ({row}, {tag}, {amount}), ({other}, {tag}, -{amount})",
     "UPDATE entries SET tag = {tag} WHERE id BETWEEN {row} AND {row} + {few} AND id < {rows}",
@@ -61,11 +74,14 @@ CHANGES = [
     "DELETE FROM owners WHERE id = {few}",
 ]
 
-# All sessions share these: the two-phase commits that they are working on, those that a server has promised, and the
-# committed numbers of the sequence.
-coordinated: set[str] = set()
-promised: set[str] = set()
-numbers = {0}
+# An index of the entries. `definition` is the end of its CREATE INDEX, or `None` if a constraint creates the index.
+# `condition` is a WHERE clause that the index serves, with placeholders for a lower and an upper bound.
+Index = collections.namedtuple("Index", ["definition", "condition"])
+
+# All sessions share these.
+coordinated: set[str] = set()  # The names of the two-phase commits that a session is working on.
+promised: set[str] = set()  # The names of the transactions whose preparation a server has acknowledged.
+committed_numbers = {0}  # The numbers that committed transactions have taken from the sequence.
 
 
 class Conflict(Fail):
@@ -81,18 +97,33 @@ class Violation(Rejected):
 
 
 def shorten(line):
-    """A checksum stands for the end of a long line of a dump."""
-    return line if len(line) < 200 else f"{line[:200]} {zlib.crc32(line.encode())}"
+    """Replaces the end of a long line of a dump by a checksum."""
+    return line if len(line) < LONGEST_LINE else f"{line[:LONGEST_LINE]} {zlib.crc32(line.encode())}"
 
 
 def difference(expected, found):
     """Some of the rows that only one of two results has, as the details of a failure."""
-    expected, found = collections.Counter(expected), collections.Counter(found)
+    expected = collections.Counter(expected)
+    found = collections.Counter(found)
     return {"missing": list(expected - found)[:10], "extra": list(found - expected)[:10]}
 
 
 class Client(seedbed.Client):
-    """A subclass supplies the connection and the dialect: the attributes and methods that are used but not defined."""
+    """The operations of a session. A subclass adapts them to its server with these attributes and methods:
+
+    cursor                           the driver's cursor; `connect` opens it, and adds its socket to `sockets`
+    driver_error                     the base class of the driver's exceptions
+    dialect                          the SQL for the placeholders `text`, `serial`, `share` and `upsert`
+    indexes                          each `Index` of the entries, by its name
+    commit_prepared                  the statement that commits the prepared transaction `{}`
+    classify(error)                  returns the class `Unknown`, `Conflict`, `Violation` or `Rejected`
+    is_corruption(error)             tells whether an error of the driver reports damaged data
+    begin(level, name)               begins a transaction, which has a name only if it is to commit in two phases
+    prepare(name), roll_back(name)   prepare the transaction, or roll it back
+    prepared()                       returns the names of the server's prepared transactions
+    select(columns, where, index)    returns sorted entries, read through an index or, for `None`, by a scan
+    check_structures()               has the server check its tables and indexes for `INTACT`
+    """
 
     #: Whether a transaction of one statement needs no `BEGIN`.
     may_autocommit = True
@@ -104,6 +135,7 @@ class Client(seedbed.Client):
     def __init__(self, host):
         super().__init__(host)
         self.sockets = []
+        #: Whether `recover` has run since the last sign of an abandoned transaction.
         self.has_recovered = False
 
     def close(self):
@@ -119,12 +151,13 @@ class Client(seedbed.Client):
         except self.driver_error as error:
             # Any other error is no evidence that the data is intact.
             if self.is_corruption(error):
-                INTACT.check(False, statement=statement[:200], error=error)
-            raise self.classify(error)(str(error).strip()) from error
+                INTACT.check(False, statement=statement[:LONGEST_LINE], error=error)
+            error_class = self.classify(error)
+            raise error_class(str(error).strip()) from error
         return list(self.cursor.fetchall()) if self.cursor.description else self.cursor.rowcount
 
     def attempt(self, statement):
-        """Runs a statement that the server may refuse, and returns an account of it."""
+        """Runs a statement that the server may refuse, and returns it with any error, for the history."""
         try:
             self.run(statement)
         except (Rejected, Conflict) as error:
@@ -134,7 +167,7 @@ class Client(seedbed.Client):
     def maintain(self, *statements):
         """Runs the statements of an action, and begins again after a deadlock or a lock timeout, as an operator would.
 
-        Other actions may get in their way, and an old release may lack them.
+        A rejected statement only fails the action, since another action or an old release may be the cause.
         """
         for _ in range(ATTEMPTS):
             self.recover()
@@ -143,10 +176,10 @@ class Client(seedbed.Client):
                     self.run(statement)
                 return
             except Conflict as error:
-                obstacle = error
+                last_conflict = error
             except Rejected as error:
                 raise Fail(error) from error
-        raise obstacle
+        raise last_conflict
 
     def recover(self):
         """Commits the prepared transactions that their sessions have abandoned, since they hold locks."""
@@ -160,33 +193,46 @@ class Client(seedbed.Client):
         if not self.is_final and self.random.random() < 0.6:
             time.sleep(self.random.uniform(0, 0.01))
 
+    def note_conflict(self):
+        """After the heal, makes the next operation look for an abandoned transaction, which may be the cause."""
+        if self.is_final:
+            self.has_recovered = False
+
     def transact(self, work, level=None, writes=True):
         """Calls `work` in a transaction. Returns its result, or `False` if the transaction was rolled back."""
-        is_free = writes and not self.is_final
-        name = f"x{self.random.getrandbits(48)}" if is_free and self.random.random() < self.two_phase else None
+        # Before the heal, some writers commit in two phases, and some roll back of their own accord.
+        may_vary = writes and not self.is_final
+        is_two_phase = may_vary and self.random.random() < self.two_phase
+        name = f"x{self.random.getrandbits(48)}" if is_two_phase else None
+
         try:
             self.begin(level or self.isolation, name)
             result = work()
-            if name:
+            if is_two_phase:
                 self.run(f"INSERT INTO tickets (name) VALUES ('{name}')")
             self.pause()
-            if is_free and self.random.random() < 0.05:
+            if may_vary and self.random.random() < 0.05:
                 raise Conflict("the application has changed its mind")
         except Conflict:
             self.roll_back(name)
-            # An abandoned transaction may have been the cause.
-            self.has_recovered &= not self.is_final
+            self.note_conflict()
             return False
         except Unknown as error:
+            # No commit has been sent, so the transaction cannot take effect.
             raise Fail(error) from error
+
         try:
-            self.commit_in_two_phases(name) if name else self.run("COMMIT")
+            if is_two_phase:
+                self.commit_in_two_phases(name)
+            else:
+                self.run("COMMIT")
         except Conflict:
             self.roll_back(name)
             return False
         return result
 
     def commit_in_two_phases(self, name):
+        """Prepares the transaction and commits it. If the second phase is skipped or fails, `recover` completes it."""
         coordinated.add(name)
         try:
             self.prepare(name)
@@ -210,14 +256,15 @@ class Client(seedbed.Client):
     def txn(self, steps):
         self.recover()
         if len(steps) > 1 or not self.may_autocommit:
-            return self.transact(lambda: [self.step_among_others(*step) for step in steps])
+            return self.transact(lambda: [self.step_in_transaction(*step) for step in steps])
         try:
             return [self.step(*steps[0])]
         except Conflict:
-            self.has_recovered &= not self.is_final
+            self.note_conflict()
             return False
 
-    def step_among_others(self, function, key, value):
+    def step_in_transaction(self, function, key, value):
+        """Performs a step, at times within a savepoint, and at times after an append that is rolled back."""
         self.pause()
         if self.random.random() > 0.1:
             return self.step(function, key, value)
@@ -230,7 +277,7 @@ class Client(seedbed.Client):
         return result
 
     def step(self, function, key, value):
-        """Finds the row by its primary key, by a secondary index, or in a range."""
+        """Reads a list or appends to it. The row is found by its primary key, by a secondary index, or in a range."""
         where = self.random.choice([f"k = '{key}'", f"copy = '{key}'", f"k >= '{key}' AND k < '{key}0'"])
         if function == "r":
             # In InnoDB, a read with a lock is documented to ignore the snapshot.
@@ -238,8 +285,13 @@ class Client(seedbed.Client):
             lock = self.random.choice([self.dialect["share"], "FOR UPDATE"]) if is_locking else ""
             rows = self.run(f"SELECT list FROM lists WHERE {where} {lock}")
             return [function, key, [element for (text,) in rows for element in text.split()]]
+
+        # Some appends first try a plain update, which does nothing if the row is missing.
         change = f"list = CONCAT(lists.list, ' {value}')"
-        if self.random.random() < 0.8 or not self.update("lists", change, where):
+        updated_rows = 0
+        if self.random.random() >= 0.8:
+            updated_rows = self.update("lists", change, where)
+        if not updated_rows:
             self.upsert(f"INSERT INTO lists VALUES ('{key}', '{key}', '{value}') {self.dialect['upsert']} {change}")
         return [function, key, value]
 
@@ -258,7 +310,7 @@ class Client(seedbed.Client):
     # The custom operations.
 
     def draw_row(self):
-        """Low ids are likelier, so that transactions meet."""
+        """Draws the id of an entry. Low ids are likelier, so that transactions conflict."""
         return int(ROWS * self.random.random() ** 3)
 
     def transfer(self):
@@ -270,27 +322,48 @@ class Client(seedbed.Client):
         return self.random.choice(CHANGES)
 
     def change(self):
-        draw = self.random.randrange
-        row, other, amount = self.draw_row(), self.draw_row(), draw(1, 100)
+        """Makes one change within a savepoint, and returns its description."""
+        row = self.draw_row()
+        other = self.draw_row()
+        amount = self.random.randrange(1, 100)
         self.pause()
+
         self.run("SAVEPOINT entry")
-        try:
-            if draw(3):
-                names = {"row": row, "other": other, "amount": amount, "tag": draw(TAGS), "few": draw(5), "rows": ROWS}
-                self.run(statement := self.draw_change().format(**names, **self.dialect))
-                return statement
-            # A row either pays an amount, or is deleted and leaves all that it has to the other.
-            if draw(4):
-                is_paid = self.update("entries", f"amount = amount - {amount}", f"id = {row}")
-            elif is_paid := self.run(f"SELECT amount FROM entries WHERE id = {row} FOR UPDATE"):
-                [(amount,)] = is_paid
-                self.run(f"DELETE FROM entries WHERE id = {row}")
-            if is_paid and draw(5) and self.update("entries", f"amount = amount + {amount}", f"id = {other}"):
-                return f"moved {amount} from {row} to {other}"
-        except Violation:
-            pass
+        with contextlib.suppress(Violation):
+            if not self.one_in(3):
+                return self.run_drawn_change(row, other, amount)
+            withdrawn = self.withdraw(row, amount)
+            # Some withdrawals are not deposited, so that only the rollback restores the sum.
+            if withdrawn is not None and not self.one_in(5):
+                updated_rows = self.update("entries", f"amount = amount + {withdrawn}", f"id = {other}")
+                if updated_rows:
+                    return f"moved {withdrawn} from {row} to {other}"
         self.run("ROLLBACK TO SAVEPOINT entry")
         return "rolled back a change"
+
+    def one_in(self, count):
+        return self.random.randrange(count) == 0
+
+    def run_drawn_change(self, row, other, amount):
+        tag = self.random.randrange(TAGS)
+        few = self.random.randrange(5)
+        template = self.draw_change()
+        statement = template.format(row=row, other=other, amount=amount, tag=tag, few=few, rows=ROWS, **self.dialect)
+        self.run(statement)
+        return statement
+
+    def withdraw(self, row, amount):
+        """Takes an amount from an entry, or at times deletes it. Returns the sum taken, or `None` if it is missing."""
+        if not self.one_in(4):
+            updated_rows = self.update("entries", f"amount = amount - {amount}", f"id = {row}")
+            return amount if updated_rows else None
+
+        found = self.run(f"SELECT amount FROM entries WHERE id = {row} FOR UPDATE")
+        if not found:
+            return None
+        [(balance,)] = found
+        self.run(f"DELETE FROM entries WHERE id = {row}")
+        return balance
 
     def audit(self):
         """Reads the entries in several ways from one snapshot, and has the server check its structures."""
@@ -301,11 +374,17 @@ class Client(seedbed.Client):
         return result
 
     def check_entries(self):
+        """Checks the sum and the constraints of the entries, and returns the set of their rows."""
         rows = self.select("id, code, amount, tag, owner", "true", index=None)
-        ids, codes = [row[0] for row in rows], [row[1] for row in rows if row[1] is not None]
-        ATOMIC.check(rows and sum(row[2] for row in rows) == 0, amounts={row[0]: row[2] for row in rows if row[2]})
+        total = sum(amount for _, _, amount, _, _ in rows)
+        amounts = {row_id: amount for row_id, _, amount, _, _ in rows if amount}
+        ATOMIC.check(rows and total == 0, amounts=amounts)
+
+        ids = [row_id for row_id, _, _, _, _ in rows]
+        codes = [code for _, code, _, _, _ in rows if code is not None]
         for values in ids, codes:
             UNIQUE.check(len(set(values)) == len(values), values=values)
+
         orphans = self.run("SELECT id, owner FROM entries WHERE owner >= 0 AND owner NOT IN (SELECT id FROM owners)")
         REFERENCES.check(not orphans, orphans=orphans)
         return set(rows)
@@ -314,59 +393,76 @@ class Client(seedbed.Client):
         return list(self.indexes)
 
     def check_snapshot(self):
+        """Checks some indexes, or all after the heal, and that the entries do not change meanwhile."""
         before = self.check_entries()
         chosen = self.present_indexes() if self.is_final else self.random.sample(list(self.indexes), 2)
         for index in chosen:
             self.pause()
-            low, columns = self.random.randrange(TAGS), self.random.choice(["id, amount", "id", "tag"])
-            where = self.indexes[index][1].format(low, low + self.random.randrange(TAGS))
-            found, expected = self.select(columns, where, index), self.select(columns, where, index=None)
-            INDEXES.check(found == expected, index=index, where=where, **difference(expected, found))
+            self.check_index(index)
         after = self.check_entries()
         REPEATABLE.check(after == before, vanished=before - after, appeared=after - before)
         return f"compared the indexes {', '.join(chosen)}"
 
+    def check_index(self, index):
+        """Compares a random search through an index with a scan."""
+        low = self.random.randrange(TAGS)
+        columns = self.random.choice(["id, amount", "id", "tag"])
+        high = low + self.random.randrange(TAGS)
+        where = self.indexes[index].condition.format(low, high)
+
+        found = self.select(columns, where, index)
+        expected = self.select(columns, where, index=None)
+        INDEXES.check(found == expected, index=index, where=where, **difference(expected, found))
+
     def reserve(self):
-        """Inserts an entry with a tag if a search finds none, and otherwise may delete it."""
-        tag = ROWS + 10 * self.random.randrange(2)
-        index = self.random.choice([name for name, (_, where) in self.indexes.items() if "tag" in where])
-
-        def work():
-            found = self.select("id", self.indexes[index][1].format(tag, tag + 5), index)
-            # Each reservation notes the index in which its transaction has found no other.
-            notes = self.run(f"SELECT note FROM entries WHERE tag = {tag}") if len(found) > 1 else []
-            PREDICATES.check(len(found) <= 1, tag=tag, found=found, searched=[note for (note,) in notes])
-            self.pause()
-            if found:
-                self.run(f"DELETE FROM entries WHERE id = {found[0][0]}")
-                return f"released {tag}"
-            row = self.random.randrange(ROWS, 2**31)
-            self.run(f"INSERT INTO entries (id, tag, amount, note) VALUES ({row}, {tag}, 0, '{index}')")
-            return f"reserved {tag}"
-
+        """Reserves or releases one of two tags. Under serializability, a tag never has two reservations."""
+        tag = self.random.choice([ROWS, ROWS + 10])
+        tag_indexes = [name for name, index in self.indexes.items() if "tag" in index.condition]
+        index = self.random.choice(tag_indexes)
         self.recover()
-        return self.transact(work, "SERIALIZABLE")
+        return self.transact(lambda: self.toggle_reservation(tag, index), "SERIALIZABLE")
+
+    def toggle_reservation(self, tag, index):
+        """Inserts an entry with a tag if a search through the index finds none, and otherwise deletes that entry."""
+        found = self.select("id", self.indexes[index].condition.format(tag, tag + 5), index)
+        # For the report, the note of each reservation names the index that its transaction has searched.
+        notes = self.run(f"SELECT note FROM entries WHERE tag = {tag}") if len(found) > 1 else []
+        PREDICATES.check(len(found) <= 1, tag=tag, found=found, searched=[note for (note,) in notes])
+
+        self.pause()
+        if found:
+            (row,) = found[0]
+            self.run(f"DELETE FROM entries WHERE id = {row}")
+            return f"released {tag}"
+        row = self.random.randrange(ROWS, 2**31)
+        self.run(f"INSERT INTO entries (id, tag, amount, note) VALUES ({row}, {tag}, 0, '{index}')")
+        return f"reserved {tag}"
 
     def ticket(self):
         """Takes a number from the sequence, and looks for the row that each prepared transaction has inserted."""
-
-        def work():
-            self.run(f"INSERT INTO tickets (name) VALUES ('{name}')")
-            found = dict(self.run("SELECT name, number FROM tickets"))
-            self.run(f"DELETE FROM tickets WHERE name = '{name}'")
-            return found
-
         self.recover()
-        name, highest = f"t{self.random.getrandbits(48)}", max(numbers)
-        # A transaction leaves the list only when its row is visible, so the list is read first.
+        name = f"t{self.random.getrandbits(48)}"
+        highest = max(committed_numbers)
+        # The server lists a transaction as prepared until its row is visible, so the list is read before the rows.
         expected = promised.copy() - self.prepared()
         if expected:
             PREPARED.expect()
-        # Only the commit shows that the server is still the primary.
-        if not (found := self.transact(work, "READ COMMITTED")):
+
+        # The checks follow the commit, since only that shows that the server is still the primary.
+        tickets = self.transact(lambda: self.take_ticket(name), "READ COMMITTED")
+        if not tickets:
             return False
         if expected:
-            PREPARED.check(expected <= found.keys(), lost=expected - found.keys())
-        SEQUENCES.check(found[name] > highest and found[name] not in numbers, number=found[name], highest=highest)
-        numbers.add(found[name])
-        return found[name]
+            PREPARED.check(expected <= tickets.keys(), lost=expected - tickets.keys())
+
+        number = tickets[name]
+        SEQUENCES.check(number > highest and number not in committed_numbers, number=number, highest=highest)
+        committed_numbers.add(number)
+        return number
+
+    def take_ticket(self, name):
+        """Inserts a temporary ticket, and returns the numbers of all tickets by their names."""
+        self.run(f"INSERT INTO tickets (name) VALUES ('{name}')")
+        tickets = dict(self.run("SELECT name, number FROM tickets"))
+        self.run(f"DELETE FROM tickets WHERE name = '{name}'")
+        return tickets

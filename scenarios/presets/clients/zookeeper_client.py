@@ -2,9 +2,18 @@
 
 Seedbed checks the registers. The `Guarantee` objects are the further promises, which this client checks. The argument
 is the names of the servers.
+
+A *zxid* is the position of a write in ZooKeeper's total order, and the `mzxid` of a node is that of its last change.
+Besides a node for each register, the tree has these nodes:
+
+    /barrier        is written to bring a server up to date
+    /deletions      is written with each deletion of a register, for `cas`
+    /clock          is written by `pipeline`, and read by `look`
+    /left, /right   are always written together, by `multi`
+    /members        has the ephemeral nodes of `member`
+    /scratch        has the nodes of `command`
 """
 
-import itertools
 import logging
 import os
 import sys
@@ -15,9 +24,11 @@ import seedbed
 from seedbed import Fail, Guarantee, Reply, Unknown
 
 kazoo = seedbed.driver("kazoo.client", pypi="kazoo", debian="python3-kazoo")
-errors, protocol, security, threads = (
-    sys.modules[f"kazoo.{name}"] for name in ("exceptions", "protocol.states", "security", "handlers.threading")
-)
+# Importing the driver has loaded these modules too.
+errors = sys.modules["kazoo.exceptions"]
+protocol = sys.modules["kazoo.protocol.states"]
+security = sys.modules["kazoo.security"]
+threads = sys.modules["kazoo.handlers.threading"]
 
 ORDER = Guarantee("the requests of a session take effect in their order", needs=["pipeline"])
 MONOTONIC = Guarantee("a session never sees an older state, on whichever server", needs=["look"])
@@ -40,21 +51,40 @@ LOGIN = Guarantee("a session without a login cannot read a protected node", need
 TIMEOUT = 2
 EXPIRY = 45
 
+# A version that no node reaches in a run.
+WRONG_VERSION = 1 << 30
+ANY_VERSION = -1
+
 # The member that leaves and joins again.
 MEMBER = "server.0=server-0:2888:3888:{role};2181"
 
 # All sessions share these.
 live_sessions: set[int] = set()
-orphaned_since: dict[str, float] = {}
-latest_in_epoch: dict[int, int] = {}  # The zxid of an acknowledged write of /clock, by its upper half.
-numbers: list[int] = []  # Those of the sequential nodes.
+orphaned_since: dict[str, float] = {}  # When each ephemeral node was first seen without its session after the heal.
+latest_in_epoch: dict[int, int] = {}  # The zxid of the last acknowledged write of /clock in each epoch.
+numbers: list[int] = []  # The numbers that sequential nodes have received.
+
+
+def epoch(zxid):
+    """The upper half of a zxid, which identifies the leader that has ordered the write."""
+    return zxid >> 32
+
+
+def reply_for_change(stat):
+    return Reply(version=stat.mzxid, revision=stat.mzxid)
 
 
 class ZooKeeper(seedbed.Client):
     errors = (errors.KazooException, threads.KazooTimeoutError)
 
     def connect(self):
-        self.session, self.seen, self.ephemeral = None, 0, None
+        #: The ID of the session in ZooKeeper.
+        self.session = None
+        #: The last zxid of /clock that this session has seen.
+        self.seen_zxid = 0
+        #: The path of this session's ephemeral node, if it has one.
+        self.ephemeral = None
+
         self.zk = kazoo.KazooClient(
             self.host,
             timeout=TIMEOUT,
@@ -62,26 +92,39 @@ class ZooKeeper(seedbed.Client):
             auth_data=[("digest", f"{USER}:{PASSWORD}")] if USER else None,
             default_acl=ACL,
         )
-        self.zk.add_listener(lambda state: state == "LOST" and live_sessions.discard(self.session))
+        self.zk.add_listener(self.on_state_change)
         self.zk.start(timeout=0.9)
         self.session, _ = self.zk.client_id or (None, None)
         live_sessions.add(self.session)
         # If the connection breaks, the driver moves the session to any server.
         self.zk.set_hosts(SERVERS)
 
+    def on_state_change(self, state):
+        if state == "LOST":
+            live_sessions.discard(self.session)
+
     def close(self):
         live_sessions.discard(self.session)
-        threading.Thread(target=lambda: (self.zk.stop(), self.zk.close()), daemon=True).start()
+        # Stopping the driver may block on a server that does not answer.
+        threading.Thread(target=self.stop_driver, daemon=True).start()
 
-    def results(self, *requests):
-        """Awaits some requests. The driver replaces a session that has expired, and a new one is promised nothing."""
-        results = [request.get() for request in requests]
+    def stop_driver(self):
+        self.zk.stop()
+        self.zk.close()
+
+    def require_session(self):
+        """Raises `Unknown` if the session has expired. The driver replaces it, but the guarantees do not carry over."""
         if self.session is None or self.session not in live_sessions:
             raise Unknown("the session has ended")
+
+    def results(self, *requests):
+        """Awaits asynchronous requests, and returns their results if the session has survived."""
+        results = [request.get() for request in requests]
+        self.require_session()
         return results
 
     def barrier(self):
-        """A server answers a read from its own state. A write of the same session first brings it up to date."""
+        """Sends a write that brings the server up to date, since it answers the following reads from its own state."""
         return self.zk.set_async("/barrier", b"")
 
     def token(self):
@@ -99,40 +142,47 @@ class ZooKeeper(seedbed.Client):
         try:
             _, (value, stat) = self.zk.retry(lambda: self.results(self.barrier(), self.zk.get_async(key)))
         except errors.NoNodeError:
-            self.results()
+            self.require_session()
             return None
         return Reply(value.decode(), version=stat.mzxid)
 
     def write(self, key, value):
         try:
-            return self.change(self.zk.set(key, value.encode()))
+            stat = self.zk.set(key, value.encode())
         except errors.NoNodeError:
             try:
-                return self.change(self.zk.create(key, value.encode(), include_data=True)[1])
+                _, stat = self.zk.create(key, value.encode(), include_data=True)
             except errors.NodeExistsError:
+                # Another session has created the node meanwhile.
                 return self.write(key, value)
+        return reply_for_change(stat)
 
     def delete(self, key):
         multi = self.zk.transaction()
         multi.delete(key)
         multi.set_data("/deletions", b"")
+        # The driver returns the exception of a failed step as its result.
         deletion, stat = multi.commit()
         if isinstance(deletion, errors.NoNodeError):
             return None
         if deletion is not True:
             raise deletion
-        return self.change(stat)
+        return reply_for_change(stat)
 
     def cas(self, key, old, value):
-        """The versions of a node start again after a deletion, so this also requires that there has been none."""
+        """Reads a node, and writes it on condition that its version is still the same.
+
+        The versions of a node start again after a deletion, so the version of /deletions must be the same too.
+        """
         try:
             requests = self.barrier(), self.zk.get_async("/deletions"), self.zk.get_async(key)
             _, (_, deletions), (found, stat) = self.results(*requests)
         except errors.NoNodeError:
-            self.results()
+            self.require_session()
             return False
         if found.decode() != old:
             return False
+
         multi = self.zk.transaction()
         multi.check("/deletions", deletions.version)
         multi.set_data(key, value.encode(), stat.version)
@@ -141,49 +191,76 @@ class ZooKeeper(seedbed.Client):
             return False
         if check is not True:
             raise Fail(repr(check))
-        return self.change(result)
-
-    def change(self, stat):
-        return Reply(version=stat.mzxid, revision=stat.mzxid)
+        return reply_for_change(result)
 
     # The custom operations.
 
     def pipeline(self):
-        """Sends writes and reads without waiting for their replies."""
+        """Sends writes and reads without waiting for their replies, and checks the order of their zxids."""
         writes = [self.random.random() < 0.6 for _ in range(self.random.randint(2, 8))]
-        requests = [self.zk.set_async("/clock", b"") if it else self.zk.exists_async("/clock") for it in writes]
-        zxids = [self.seen, *(stat.mzxid for stat in self.results(*requests))]
-        for is_write, (before, zxid) in zip(writes, itertools.pairwise(zxids), strict=True):
-            ORDER.check(zxid > before if is_write else zxid >= before, writes=writes, zxids=zxids)
+        requests = []
+        for is_write in writes:
             if is_write:
-                latest_in_epoch[zxid >> 32] = zxid
-        self.seen = zxids[-1]
-        return hex(self.seen)
+                requests.append(self.zk.set_async("/clock", b""))
+            else:
+                requests.append(self.zk.exists_async("/clock"))
+        stats = self.results(*requests)
+
+        zxids = [self.seen_zxid] + [stat.mzxid for stat in stats]
+        for is_write, stat in zip(writes, stats, strict=True):
+            if is_write:
+                ORDER.check(stat.mzxid > self.seen_zxid, writes=writes, zxids=zxids)
+                latest_in_epoch[epoch(stat.mzxid)] = stat.mzxid
+            else:
+                ORDER.check(stat.mzxid >= self.seen_zxid, writes=writes, zxids=zxids)
+            self.seen_zxid = stat.mzxid
+        return hex(self.seen_zxid)
 
     def look(self):
-        """Reads without a barrier. A deposed leader may still answer a sync, so that covers only its own epoch."""
-        known, syncs = latest_in_epoch.copy(), self.random.random() < 0.5
-        requests = [self.zk.sync_async] * syncs + [self.zk.exists_async]
-        zxid = self.zk.retry(lambda: self.results(*(request("/clock") for request in requests)))[-1].mzxid
-        MONOTONIC.check(zxid >= self.seen, before=hex(self.seen), found=hex(zxid))
-        if syncs:
-            SYNC.check(zxid >= known.get(zxid >> 32, 0), acknowledged=known, found=zxid)
-        self.seen = zxid
+        """Reads /clock without a barrier, and at times after a sync."""
+        acknowledged = latest_in_epoch.copy()
+        with_sync = self.random.random() < 0.5
+        zxid = self.zk.retry(self.read_clock, with_sync)
+
+        MONOTONIC.check(zxid >= self.seen_zxid, before=hex(self.seen_zxid), found=hex(zxid))
+        # A deposed leader may still answer a sync, so a sync covers only the writes of the same epoch.
+        if with_sync and epoch(zxid) in acknowledged:
+            SYNC.check(zxid >= acknowledged[epoch(zxid)], acknowledged=acknowledged, found=zxid)
+        self.seen_zxid = zxid
         return hex(zxid)
+
+    def read_clock(self, with_sync):
+        if with_sync:
+            _, stat = self.results(self.zk.sync_async("/clock"), self.zk.exists_async("/clock"))
+        else:
+            [stat] = self.results(self.zk.exists_async("/clock"))
+        return stat.mzxid
 
     def multi(self):
         """Writes two nodes together, at times with a further step that must fail, and reads them."""
         must_fail = self.random.random() < 0.3
-        value, multi = b"failed" if must_fail else self.token(), self.zk.transaction()
+        value = b"failed" if must_fail else self.token()
+        multi = self.zk.transaction()
         multi.set_data("/left", value)
         multi.set_data("/right", value)
         if must_fail:
-            self.random.choice([multi.create, lambda path: multi.check(path, 1 << 30)])("/left")
+            match self.random.choice(["existing node", "wrong version"]):
+                case "existing node":
+                    multi.create("/left")
+                case "wrong version":
+                    multi.check("/left", WRONG_VERSION)
         outcomes = multi.commit()
-        ATOMIC.check(not must_fail or all(isinstance(it, Exception) for it in outcomes), outcomes=outcomes)
-        left, right, again = self.results(*map(self.zk.get_async, ["/left", "/right", "/left"]))
-        ATOMIC.check(b"failed" not in (left[0], right[0]), left=left, right=right)
-        ATOMIC.check(left != again or left[0] == right[0], left=left, right=right)
+        if must_fail:
+            ATOMIC.check(all(isinstance(outcome, Exception) for outcome in outcomes), outcomes=outcomes)
+
+        reads = [self.zk.get_async(path) for path in ("/left", "/right", "/left")]
+        left, right, left_again = self.results(*reads)
+        left_value, _ = left
+        right_value, _ = right
+        ATOMIC.check(b"failed" not in (left_value, right_value), left=left, right=right)
+        # The values must agree unless another session has written between the reads.
+        if left == left_again:
+            ATOMIC.check(left_value == right_value, left=left, right=right)
         return value.decode()
 
     def member(self):
@@ -194,6 +271,7 @@ class ZooKeeper(seedbed.Client):
             number = int(self.ephemeral.removeprefix("/members/"))
             SEQUENTIAL.check(number > highest and number not in numbers, number=number, highest=highest)
             numbers.append(number)
+
         # The write shows that the session has outlived the read.
         path = self.ephemeral
         stat, _ = self.zk.retry(lambda: self.results(self.zk.exists_async(path), self.barrier()))
@@ -206,86 +284,129 @@ class ZooKeeper(seedbed.Client):
     def notify(self):
         """Reads with a watch, lets this or another session change the node, and reads again."""
         ways = [(self.zk.get_async, "/left"), (self.zk.exists_async, "/left"), (self.zk.get_children_async, "/members")]
-        (read, path), events, is_flushed = self.random.choice(ways), [], threading.Event()
-        (before,) = self.results(read(path, lambda event: events.append(event)))
-        self.random.choice([self.multi, self.member, lambda: time.sleep(0.05)])()
-        (after,) = self.results(read(path))
+        read, path = self.random.choice(ways)
+        events = []
+        [before] = self.results(read(path, lambda event: events.append(event)))
+        change_or_wait = self.random.choice([self.multi, self.member, lambda: time.sleep(0.05)])
+        change_or_wait()
+        [after] = self.results(read(path))
+        self.await_watch_callbacks()
+
+        # The order of the children of a node means nothing.
+        is_same = sorted(before) == sorted(after) if path == "/members" else before == after
+        if not is_same:
+            WATCHES.check(events, path=path, before=before, after=after)
+        return [event.type for event in events]
+
+    def await_watch_callbacks(self):
+        """Waits until the driver has called the watches for all events that it has received."""
         # The driver calls the watches in order, on a thread of its own. It also calls them if the connection breaks.
+        is_flushed = threading.Event()
         self.zk.handler.dispatch_callback(protocol.Callback("watch", is_flushed.set, ()))
         if not is_flushed.wait(TIMEOUT):
             raise Unknown("the driver has stopped")
-        self.results()
-        is_same = sorted(before) == sorted(after) if path == "/members" else before == after
-        WATCHES.check(is_same or events, path=path, before=before, after=after)
-        return [event.type for event in events]
+        self.require_session()
 
     def command(self):
-        """Sends any request that changes the state. It needs no model, and an error is an acceptable reply."""
-        choose, multi = self.random.choice, self.zk.transaction()
-        target = choose([self.zk, self.zk, multi])
+        """Sends random changes, singly or in a multi. They need no model, and an error is an acceptable reply."""
+        is_multi = self.random.choice([False, False, True])
+        target = self.zk.transaction() if is_multi else self.zk
         for _ in range(self.random.randint(1, 3)):
-            path = "/scratch/" + "/".join(choose("ab") for _ in range(self.random.randint(1, 2)))
-            version, acl = choose([-1, -1, 0, 1]), [security.make_acl("ip", choose(["10.0.0.1", "10.0.0.2"]), all=True)]
-            method, *arguments = choose(
-                [
-                    (target.create, self.token()),
-                    (target.create, self.token(), acl),
-                    (target.create, b"", None, False, self.random.random() < 0.3),
-                    (target.delete, version),
-                    (multi.set_data if target is multi else self.zk.set, self.token(), version),
-                    (multi.check, version) if target is multi else (self.zk.set_acls, acl, version),
-                ]
-            )
+            depth = self.random.randint(1, 2)
+            path = "/scratch/" + "/".join(self.random.choice("ab") for _ in range(depth))
+            method, options = self.draw_call(target, is_multi)
             try:
-                reply = method(path, *arguments)
+                reply = method(path, **options)
             except (errors.NoNodeError, errors.NodeExistsError, errors.NotEmptyError, errors.BadVersionError) as error:
                 reply = error
-        return repr(multi.commit() if target is multi else (method.__name__, path, reply))
+
+        if is_multi:
+            return repr(target.commit())
+        return repr((method.__name__, path, reply))
+
+    def draw_call(self, target, is_multi):
+        """Draws a method of `target`, which is the driver or a multi, and its arguments other than the path."""
+        version = self.random.choice([ANY_VERSION, ANY_VERSION, 0, 1])
+        address = self.random.choice(["10.0.0.1", "10.0.0.2"])
+        acl = [security.make_acl("ip", address, all=True)]
+        calls = [
+            (target.create, {"value": self.token()}),
+            (target.create, {"value": self.token(), "acl": acl}),
+            (target.create, {"sequence": self.random.random() < 0.3}),
+            (target.delete, {"version": version}),
+        ]
+        if is_multi:
+            calls.append((target.set_data, {"value": self.token(), "version": version}))
+            calls.append((target.check, {"version": version}))
+        else:
+            calls.append((target.set, {"value": self.token(), "version": version}))
+            calls.append((target.set_acls, {"acls": acl, "version": version}))
+        return self.random.choice(calls)
 
     # The dump and the actions.
 
     def dump(self):
-        """The tree of this server. It fails until the ephemeral nodes of the sessions that have ended are gone."""
+        self.require_no_orphans()
+        if USER:
+            self.check_login()
+        return self.read_tree()
+
+    def require_no_orphans(self):
+        """Raises `Fail`, so that Seedbed repeats the dump, while an ephemeral node outlives its session."""
         _, members = self.results(self.zk.sync_async("/"), self.zk.get_children_async("/members"))
         stats = self.results(*(self.zk.exists_async(f"/members/{name}") for name in members))
         for name, stat in zip(members, stats, strict=True):
-            if stat and stat.ephemeralOwner not in live_sessions:
-                since = orphaned_since.setdefault(name, time.monotonic()) if self.is_final else time.monotonic()
-                EPHEMERAL_ENDS.check(time.monotonic() < since + EXPIRY, server=self.host, name=name, stat=stat)
-                raise Fail(f"/members/{name} has not vanished")
+            if not stat or stat.ephemeralOwner in live_sessions:
+                continue
+            if self.is_final:
+                since = orphaned_since.setdefault(name, time.monotonic())
+                if time.monotonic() >= since + EXPIRY:
+                    EPHEMERAL_ENDS.check(False, server=self.host, name=name, stat=stat)
+            raise Fail(f"/members/{name} has not vanished")
         EPHEMERAL_ENDS.check(True)
-        if USER:
-            self.check_login()
 
+    def read_tree(self):
+        """Reads the persistent nodes of this server, level by level, and returns a summary of each by its path."""
         state = {}
         paths = [f"/{name}" for name in self.zk.get_children("/") if name not in ("members", "zookeeper")]
         while paths:
-            nodes = dict(zip(paths, self.results(*map(self.zk.get_async, paths)), strict=True))
-            state |= {path: [value.decode()[:16], len(value), *stat] for path, (value, stat) in nodes.items()}
-            for path in filter(lambda path: path.startswith("/scratch/"), paths):
-                state[path].append(repr(self.zk.get_acls(path)[0]))
-            parents = [path for path, (_, stat) in nodes.items() if stat.numChildren]
-            paths = [f"{path}/{name}" for path in parents for name in self.zk.get_children(path)]
+            nodes = self.results(*(self.zk.get_async(path) for path in paths))
+            parents = []
+            for path, (value, stat) in zip(paths, nodes, strict=True):
+                state[path] = [value.decode()[:16], len(value), *stat]
+                if path.startswith("/scratch/"):
+                    acl, _ = self.zk.get_acls(path)
+                    state[path].append(repr(acl))
+                if stat.numChildren:
+                    parents.append(path)
+            paths = [f"{parent}/{name}" for parent in parents for name in self.zk.get_children(parent)]
         return state
 
     def check_login(self):
         stranger = kazoo.KazooClient(self.host, timeout=TIMEOUT)
         stranger.start(timeout=0.9)
-        # A server may also be configured to end such a session, so any error counts as a refusal.
         request = stranger.get_async("/barrier")
         request.wait(TIMEOUT)
+        is_answered = request.ready()
         stranger.stop()
         stranger.close()
-        LOGIN.check(not request.successful(), server=self.host)
+
+        # A server may be configured to end such a session, so any error counts as a refusal. Silence proves nothing.
+        if is_answered or request.successful():
+            LOGIN.check(not request.successful(), server=self.host)
 
     def reconfigure(self, joining=None, leaving=None):
-        """Names the version of the configuration, so that a late request cannot undo a later one."""
+        """Changes the members. The request names the current version, so that it cannot undo a later change."""
         _, (config, _) = self.results(self.barrier(), self.zk.get_async("/zookeeper/config"))
-        self.zk.reconfig(joining, leaving, None, int(config.rpartition(b"version=")[2], 16))
+        _, _, version = config.rpartition(b"version=")
+        self.zk.reconfig(joining, leaving, new_members=None, from_config=int(version, 16))
 
     def leave(self):
-        """The member leaves, or becomes an observer."""
-        self.reconfigure(**self.random.choice([{"leaving": "0"}, {"joining": MEMBER.format(role="observer")}]))
+        """Removes the member, or makes it an observer."""
+        if self.random.choice([True, False]):
+            self.reconfigure(leaving="0")
+        else:
+            self.reconfigure(joining=MEMBER.format(role="observer"))
 
     def join(self):
         self.reconfigure(joining=MEMBER.format(role="participant"))

@@ -8,33 +8,41 @@ import os
 import re
 import sys
 
+# A line such as `  dbPath: /data`. The value includes its leading space, and is empty for the heading of a section.
 OPTION = re.compile(r"(?P<indent> *)(?P<name>[\w.]+) *:(?P<value>(?:\s.*)?)")
 PARAMETER = "setParameter."
 
 
 def read(path):
     """The options of a file in the block style of YAML, by their full names, such as `storage.dbPath`."""
-    options = {}
-    sections = {}
-    name = None
     with open(path) as file:
         lines = [line.rstrip() for line in file if line.strip() and not line.lstrip().startswith(("#", "---"))]
+
+    options = {}
+    name_parts = {}  # The parts of the current full name, by their indentation.
+    name = None
     for line in lines:
-        if option := OPTION.fullmatch(line):
-            depth = len(option["indent"])
-            sections = {outer: it for outer, it in sections.items() if outer < depth} | {depth: option["name"]}
-            name = ".".join(sections.values())
-            options[name] = "" if option["value"].lstrip().startswith("#") else option["value"]
+        option = OPTION.fullmatch(line)
+        if option:
+            # A line ends all sections that are indented at least as far.
+            indent = len(option["indent"])
+            name_parts = {outer: part for outer, part in name_parts.items() if outer < indent}
+            name_parts[indent] = option["name"]
+            name = ".".join(name_parts.values())
+            is_comment = option["value"].lstrip().startswith("#")
+            options[name] = "" if is_comment else option["value"]
         elif name:
             # The value continues, for example as a list.
             options[name] += f"\n  {line}"
         else:
             sys.exit(f"{path}: this is not an option in the block style of YAML: {line}")
+
+    # Leave out the headings of the sections.
     return {name: value for name, value in options.items() if value}
 
 
 def write(path, options):
-    """The parameters are the one section whose entries cannot be written with their full names."""
+    """Writes the options with their full names, except in the section `setParameter`, where MongoDB forbids that."""
     lines = [f"{name}:{value}\n" for name, value in options.items() if value.strip() != "null"]
     with open(path, "w") as file:
         file.writelines(line for line in lines if not line.startswith(PARAMETER))

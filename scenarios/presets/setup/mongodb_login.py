@@ -1,4 +1,4 @@
-"""Founds the replica set, and creates the user of `DB_USER` and `DB_PASSWORD`, if that is not empty.
+"""Initiates the replica set and creates the user `DB_USER`, unless `DB_PASSWORD` is empty.
 
 This runs on the first member, since a server that requires a login and has no user yet obeys only its own host. The
 argument has the names of the members. Only the first can be elected, until the client changes the configuration.
@@ -10,7 +10,7 @@ import time
 
 
 def main():
-    # Most runs have no password, and so save the time to load the driver.
+    # The import is here so that runs without a password do not spend time on it.
     import pymongo
 
     names = sys.argv[1].split(",")

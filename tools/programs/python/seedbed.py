@@ -40,9 +40,11 @@ import types
 
 # The fields of a request that become the arguments of its method, in this order.
 _ARGUMENTS = ("key", "old", "value", "from")
+
+# The requests that change nothing, so that an error in them counts as `Fail`.
 _READS = ("read", "get")
 
-# The guarantees that need each request.
+# For the name of each request, the guarantees that list it in `needs`.
 _GUARANTEES = {}
 
 
@@ -116,16 +118,20 @@ class Guarantee:
     def check(self, condition, **details):
         """Fails the run with the signature `always:TEXT` unless `condition` is true. The report shows the details."""
         # Each outcome is reported once.
-        if bool(condition) not in self._reported:
-            self._reported.add(bool(condition))
-            self._report(hit=True, condition=bool(condition), details={} if condition else details)
+        holds = bool(condition)
+        if holds not in self._reported:
+            self._reported.add(holds)
+            self._report(hit=True, condition=holds, details={} if holds else details)
 
     def _report(self, **fields):
+        """Writes a record of the Antithesis SDK. With `hit=False`, the record only declares the assertion."""
         path = os.environ.get("ANTITHESIS_SDK_LOCAL_OUTPUT")
         if path is None:
             # The program runs outside of a simulation.
             assert fields["condition"] or not fields["hit"], f"{self.text}: {fields['details']}"
             return
+
+        # Skip this method and the public one, to reach the code of the client.
         caller = sys._getframe(2)
         location = {"file": caller.f_code.co_filename, "begin_line": caller.f_lineno}
         assertion = {"assert_type": "always", "message": self.text, "must_hit": True, "location": location, **fields}
@@ -147,13 +153,16 @@ class _Session:
     """Performs the requests of one session in order."""
 
     def __init__(self, number, client_class, output):
-        self.number, self.client_class, self.output = number, client_class, output
+        self.number = number
+        self.client_class = client_class
+        self.output = output
         self.client = None
         self.is_busy = False
         self.is_closed = False
         self.requests = queue.SimpleQueue()
 
     def work(self):
+        """The body of the session's thread. `close` ends it by queueing `None`."""
         while (request := self.requests.get()) is not None:
             self.is_busy = True
             self.perform(request)
@@ -161,62 +170,78 @@ class _Session:
         self.disconnect()
 
     def perform(self, request):
-        is_harmless = True
+        """Connects if necessary, and answers a request. After an exception, the next request gets a new client."""
+        may_have_effect = False
         try:
             if self.client is None or self.client.host != request["host"]:
                 self.disconnect()
                 self.client = self.client_class(request["host"])
-                self.prepare(request).connect()
-            is_harmless = request["f"] in _READS
-            self.call(self.prepare(request), request)
+                self.prepare_client(request).connect()
+            may_have_effect = request["f"] not in _READS
+            # The client is seeded again, so that its choices do not depend on whether it had to connect.
+            client = self.prepare_client(request)
+            self.call(client, request)
         except Exception as error:
-            self.report(error, is_harmless)
+            self.report_error(error, may_have_effect)
             self.disconnect()
 
-    def prepare(self, request):
+    def prepare_client(self, request):
+        """Gives the client the seed and the phase of a request, and returns it."""
         self.client.random.seed(request.get("seed"))
         self.client.is_final = request.get("final", False)
         return self.client
 
     def call(self, client, request):
+        """Calls the method that the field `f` of a request names, and answers with its result."""
         if self.is_closed:
             return
         for guarantee in _GUARANTEES.get(request["f"], []):
             guarantee.expect()
+
         method = getattr(client, request["f"].replace("-", "_"))
-        result = method(*(request[name] for name in _ARGUMENTS if name in request))
-        if not isinstance(result, types.GeneratorType):
+        arguments = [request[name] for name in _ARGUMENTS if name in request]
+        result = method(*arguments)
+        if isinstance(result, types.GeneratorType):
+            self.forward_subscription(result)
+        else:
             self.answer("ok", result)
-            return
-        for index, reply in enumerate(result):
+
+    def forward_subscription(self, replies):
+        """Answers with the confirmation of a watch, and then with each change, until the session is closed."""
+        for index, reply in enumerate(replies):
             if self.is_closed:
                 return
-            self.answer("change" if index else "ok", reply)
+            self.answer("ok" if index == 0 else "change", reply)
         raise Unknown("the subscription has ended")
 
-    def report(self, error, is_harmless):
+    def report_error(self, error, may_have_effect):
         if isinstance(error, Fail):
             kind = "fail"
         elif isinstance(error, (Unknown, OSError, *self.client_class.errors)):
-            kind = "fail" if is_harmless else "unknown"
+            kind = "unknown" if may_have_effect else "fail"
         else:
             kind = "error"
-            if not self.is_closed:
-                sys.excepthook(type(error), error, error.__traceback__)
+
+        # Closing a session interrupts its request, which may then raise any exception.
+        if kind == "error" and not self.is_closed:
+            sys.excepthook(type(error), error, error.__traceback__)
         if not self.is_closed:
             self.output.write(self.number, type=kind, error=f"{type(error).__name__}: {error}")
 
     def answer(self, kind, result):
-        self.output.write(self.number, type=kind, **(result if isinstance(result, Reply) else Reply(result)).fields)
+        reply = result if isinstance(result, Reply) else Reply(result)
+        self.output.write(self.number, type=kind, **reply.fields)
 
     def disconnect(self):
-        client, self.client = self.client, None
+        client = self.client
+        self.client = None
         if client is not None:
             # The connection may be broken already, or may not have been opened.
             with contextlib.suppress(Exception):
                 client.close()
 
     def close(self):
+        """Ends the session without blocking. A request in progress is interrupted by closing its connection."""
         self.is_closed = True
         self.requests.put(None)
         if self.is_busy:
@@ -227,7 +252,9 @@ class _Output:
     """The standard output, which only the answers may use."""
 
     def __init__(self):
-        self.file, sys.stdout = sys.stdout.buffer, sys.stderr
+        self.file = sys.stdout.buffer
+        # Whatever the client prints goes to the standard error.
+        sys.stdout = sys.stderr
         self.lock = threading.Lock()
 
     def write(self, session, **fields):
@@ -239,7 +266,8 @@ class _Output:
 
 def serve(client_class):
     """Answers the requests on standard input with instances of a subclass of `Client`, until the input ends."""
-    output, sessions = _Output(), {}
+    output = _Output()
+    sessions = {}
     for request in map(json.loads, sys.stdin.buffer):
         number = request.get("session")
         if request["f"] == "close":

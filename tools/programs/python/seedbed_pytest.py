@@ -1,4 +1,8 @@
-"""Tells Seedbed where the tests of a suite begin and end, and the requests that never leave its process.
+"""A plugin for pytest that tells Seedbed where each test, and each in-process request, begins and ends.
+
+Seedbed sees the requests that cross the simulated network. But the test client of a web framework calls the application
+directly, so this plugin wraps such clients. It sends each *mark* as a line of JSON, such as
+`{"mark": "request", "method": "GET", "path": "/cart"}`.
 
 Seedbed puts this plugin on the path of each test suite. See "Test suites" in the book.
 """
@@ -11,29 +15,35 @@ import os
 import socket
 import sys
 import threading
+from collections import namedtuple
 
 import pytest
+
+# How much of the body of a response, and of the message of a failure, is sent to Seedbed.
+MAX_BODY_BYTES = 4096
+MAX_FAILURE_LINES = 12
 
 # The connection is opened before any test can replace the module `socket`.
 connection = socket.create_connection(("127.0.0.1", int(os.environ["SEEDBED_MARKS"])))
 lock = threading.Lock()
 is_in_request = contextvars.ContextVar("is_in_request", default=False)
-failures = {}
+failures = {}  # The message of the first failure of each running test, by pytest's node ID.
 
 
 def mark(kind, **fields):
+    """Sends a mark, and waits until Seedbed has acknowledged it."""
     with lock:
         connection.sendall(json.dumps({"mark": kind, **fields}).encode() + b"\n")
         connection.recv(1)
 
 
 class Request:
-    """Marks a block as a request, unless it lies within another one."""
+    """Marks a block as a request, unless it lies within another one. The block sets `response` or `error_type`."""
 
     def __init__(self, method, path):
         self.fields = {"method": method, "path": path}
         self.response = None
-        self.error = None
+        self.error_type = None
 
     def __enter__(self):
         self.is_outermost = not is_in_request.get()
@@ -42,72 +52,90 @@ class Request:
             mark("request", **self.fields)
         return self
 
-    def __exit__(self, error, *_):
+    def __exit__(self, raised_type, *_):
         if not self.is_outermost:
             return
         is_in_request.set(False)
-        if error or self.error:
-            mark("exception", name=(error or self.error).__name__)
+
+        error_type = raised_type or self.error_type
+        if error_type:
+            mark("exception", name=error_type.__name__)
         elif self.response is None:
             mark("return")
         elif isinstance(self.response, tuple):
-            mark("response", status=int(self.response[1][:3]), body="")
+            # Werkzeug returns a stream for the body, a status such as "200 OK", and the headers.
+            status_line = self.response[1]
+            mark("response", status=int(status_line[:3]), body="")
         else:
-            mark("response", status=self.response.status_code, body=beginning_of(self.response))
+            mark("response", status=self.response.status_code, body=body_prefix(self.response))
 
 
-def beginning_of(response):
+def body_prefix(response):
     try:
-        return response.content[:4096].decode(errors="replace")
+        return response.content[:MAX_BODY_BYTES].decode(errors="replace")
     except (AttributeError, RuntimeError):  # It is a stream, which only the test may read.
         return ""
 
 
-def of_httpx(request, *_, **__):
+def request_from_httpx(request, *_, **__):
     return Request(request.method, request.url.path)
 
 
-def of_wsgi(environ=None, *_, **keys):
-    environ = environ or keys
+def request_from_wsgi(environ=None, *_, **kwargs):
+    """Werkzeug passes the WSGI environment as one argument, and Django as keyword arguments."""
+    environ = environ or kwargs
     return Request(environ.get("REQUEST_METHOD", "GET"), environ.get("PATH_INFO", "/"))
 
 
-# The methods through which test clients call an application, until their modules have been imported.
+# A method through which a test client calls an application. `make_request` turns its arguments into a `Request`.
+ClientMethod = namedtuple("ClientMethod", ["module", "class_name", "name", "make_request"])
+
+# The methods that have not been wrapped yet, because the suite has not imported their modules.
 unpatched = [
-    ("starlette.testclient", "_TestClientTransport", "handle_request", of_httpx),
-    ("httpx", "ASGITransport", "handle_async_request", of_httpx),
-    ("httpx", "WSGITransport", "handle_request", of_httpx),
-    ("werkzeug.test", "Client", "run_wsgi_app", of_wsgi),
-    ("django.test.client", "Client", "request", of_wsgi),
+    ClientMethod("starlette.testclient", "_TestClientTransport", "handle_request", request_from_httpx),
+    ClientMethod("httpx", "ASGITransport", "handle_async_request", request_from_httpx),
+    ClientMethod("httpx", "WSGITransport", "handle_request", request_from_httpx),
+    ClientMethod("werkzeug.test", "Client", "run_wsgi_app", request_from_wsgi),
+    ClientMethod("django.test.client", "Client", "request", request_from_wsgi),
 ]
 
 
-def marked(method, request_of):
-    def call(self, *args, **keys):
-        with request_of(*args, **keys) as request:
-            request.response = method(self, *args, **keys)
+def wrap_with_marks(method, make_request):
+    """Wraps a method of a test client, so that each call is marked as a request."""
+
+    def call(self, *args, **kwargs):
+        with make_request(*args, **kwargs) as request:
+            request.response = method(self, *args, **kwargs)
             return request.response
 
-    async def call_async(self, *args, **keys):
-        with request_of(*args, **keys) as request:
-            request.response = await method(self, *args, **keys)
+    async def call_async(self, *args, **kwargs):
+        with make_request(*args, **kwargs) as request:
+            request.response = await method(self, *args, **kwargs)
             return request.response
 
-    return functools.wraps(method)(call_async if inspect.iscoroutinefunction(method) else call)
+    wrapper = call_async if inspect.iscoroutinefunction(method) else call
+    return functools.update_wrapper(wrapper, method)
 
 
 def patch_clients():
-    for entry in list(unpatched):
-        module, name, method, request_of = entry
-        client = getattr(sys.modules.get(module), name, None)
-        if hasattr(client, method):
-            setattr(client, method, marked(getattr(client, method), request_of))
-            unpatched.remove(entry)
+    """Wraps the test clients that the suite has imported since the last call."""
+    for method in list(unpatched):
+        module = sys.modules.get(method.module)
+        client_class = getattr(module, method.class_name, None)
+        if hasattr(client_class, method.name):
+            original = getattr(client_class, method.name)
+            setattr(client_class, method.name, wrap_with_marks(original, method.make_request))
+            unpatched.remove(method)
 
 
 def name_in_report(nodeid):
+    """Converts a node ID such as `tests/cart.py::test_add[a/b]` to `tests.cart.test_add[a/b]`."""
     address, bracket, parameters = nodeid.partition("[")
-    return address.replace(".py::", "::").replace("/", ".").replace("::", ".") + bracket + parameters
+    dotted = address.replace(".py::", "::").replace("/", ".").replace("::", ".")
+    return dotted + bracket + parameters
+
+
+# The hooks that pytest calls.
 
 
 def pytest_configure(config):
@@ -133,7 +161,7 @@ def pytest_runtest_call(item):
         outcome = yield
         # A failed assertion is a wrong result, whereas any other exception tells the caller of the fault.
         if outcome.excinfo and outcome.excinfo[0] is not AssertionError:
-            request.error = outcome.excinfo[0]
+            request.error_type = outcome.excinfo[0]
 
 
 def pytest_runtest_logreport(report):
@@ -142,7 +170,7 @@ def pytest_runtest_logreport(report):
     elif report.failed:
         crash = getattr(report.longrepr, "reprcrash", None)
         lines = (crash.message if crash else report.longreprtext).splitlines()
-        failures.setdefault(report.nodeid, "\n  ".join(line.strip() for line in lines[:12]))
+        failures.setdefault(report.nodeid, "\n  ".join(line.strip() for line in lines[:MAX_FAILURE_LINES]))
 
 
 def pytest_runtest_logfinish(nodeid):
